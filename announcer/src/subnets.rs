@@ -51,10 +51,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         events_tx: context.events_tx.clone(),
         write_errors: LogOnce::new(),
     };
-    let plan_rx = daemon.watch_plan_part(move |plan, state| {
-        let in_use: Vec<_> = plan.vip_groups.keys().collect();
-        plan_subnets(&in_use, &state.common, &config)
-    });
+    let plan_rx = daemon
+        .watch_plan_part(move |plan, state| plan_subnets(&plan.vip_groups, &state.common, &config));
     // No watch runs yet, so the queue has room.
     let _ = context.events_tx.try_send(Event::Cluster(ClusterEvent::SubnetsAwaited));
     daemon.spawn("subnets", task.run(plan_rx));
@@ -211,6 +209,42 @@ fn parse(lease: Lease) -> Option<(String, SubnetLease)> {
 mod tests {
     use super::*;
     use announcer_core::model::interface::InterfaceName;
+    use announcer_core::subnets::planning::OwnSubnets;
+    use serde_json::json;
+    use shared::testing::mock_client;
+    use std::collections::BTreeSet;
+
+    #[tokio::test(start_paused = true)]
+    async fn planner_gets_an_answer_whatever_becomes_of_the_requests() {
+        let failure = |code: u16| json!({"kind": "Status", "status": "Failure", "code": code});
+        let list = json!({"metadata": {"resourceVersion": "1"}, "items": []});
+        for (code, body) in [(403, failure(403)), (500, failure(500)), (200, list)] {
+            let (client, mut server) = mock_client();
+            let (events_tx, mut events_rx) = mpsc::channel(8);
+            let task = SubnetTask {
+                api: Api::namespaced(client, "kube-system"),
+                name_prefix: "lock.subnets.".to_owned(),
+                node: NodeName("n1".to_owned()),
+                clock: Clock::start(),
+                events_tx,
+                write_errors: LogOnce::new(),
+            };
+            let own = OwnSubnets {
+                published: Arc::default(),
+                in_use: BTreeSet::new(),
+                waits_for_others: false,
+            };
+            let (_plan_tx, plan_rx) = watch::channel(SubnetPlan::Exchange(own));
+            let _task = AbortOnDrop::spawn("test", task.run(plan_rx));
+            // All later requests stay without a response.
+            server.next_request().await.respond(code, &body);
+            let event = timeout(LIST_TIMEOUT * 2, events_rx.recv()).await.unwrap();
+            assert!(
+                matches!(event, Some(Event::Cluster(ClusterEvent::SubnetsChanged(_)))),
+                "{code}"
+            );
+        }
+    }
 
     #[test]
     fn written_lease_is_read_back_and_an_invalid_one_is_ignored() {

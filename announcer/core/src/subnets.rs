@@ -90,10 +90,10 @@ impl SubnetLeases {
         self.no_write_before = now + WRITE_PAUSE;
     }
 
-    /// Returns when this node has to write its Lease; `None` until the Leases are listed.
+    /// Returns when this node has to write its Lease; `None` until the Leases are listed, or while no node needs them.
     #[must_use]
     pub fn next_write(&self, own: &OwnSubnets) -> Option<Time> {
-        if !self.is_synced {
+        if !self.is_synced || self.is_unused(own) {
             return None;
         }
         if self.leases.get(&self.this_node).is_none_or(|lease| lease.subnets != own.published) {
@@ -114,6 +114,9 @@ impl SubnetLeases {
         if !self.is_synced {
             return None;
         }
+        if self.is_unused(own) {
+            return Some(KnownSubnets::default());
+        }
         let max_age = self.renew_interval() * EXPIRY_INTERVALS;
         let mut by_node = BTreeMap::new();
         let mut live = BTreeSet::new();
@@ -127,6 +130,10 @@ impl SubnetLeases {
         by_node.insert(self.this_node.clone(), Arc::clone(&own.published));
         live.extend(own.published.subnets.iter().map(|(_, subnet)| *subnet));
         Some(KnownSubnets::new(by_node, live))
+    }
+
+    fn is_unused(&self, own: &OwnSubnets) -> bool {
+        own.waits_for_others && self.leases.is_empty()
     }
 
     fn age_of(&self, subnet: IpNet) -> Option<Duration> {

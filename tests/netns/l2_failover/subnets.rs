@@ -1,9 +1,16 @@
-//! The address of a Service in a subnet in which the nodes have none.
+//! The address of a Service in a subnet that some nodes lack, or all.
 
-use anyhow::{Result, ensure};
-use tests::cluster::{SOON, wait};
+use crate::dhcp::fixture::shell;
+use anyhow::{Context, Result, ensure};
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{Api, Patch, PatchParams};
+use serde_json::json;
+use std::net::IpAddr;
+use tests::cluster::{LATER, SOON, wait};
+use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::BareSegment;
 use tests::process::output;
+use tests::segment::carrying;
 use tests::segment::reachability::Reach;
 
 #[tokio::test]
@@ -28,4 +35,64 @@ async fn vip_subnet_gives_the_owner_a_route_to_its_clients() -> Result<()> {
         Ok(())
     })
     .await
+}
+
+/// Moves n2 and n3 to a segment of their own with the subnet 198.19.7.0/24. The client is their gateway.
+async fn add_second_segment(segment: &BareSegment) -> Result<()> {
+    shell(segment, "lan", "ip link add br1 up type bridge").await?;
+    for (host, number) in [("client", 1), ("n2", 12), ("n3", 13)] {
+        shell(segment, "lan", &format!("ip link set p-{host} master br1")).await?;
+        shell(segment, host, "ip address flush dev eth0 scope global").await?;
+        shell(segment, host, &format!("ip address add 198.19.7.{number}/24 dev eth0")).await?;
+    }
+    let nodes: Api<Node> = Api::all(segment.api.client.clone());
+    for (node, ip) in [("n2", "198.19.7.12"), ("n3", "198.19.7.13")] {
+        shell(segment, node, "ip -6 route flush exact ::/0").await?;
+        shell(segment, node, "ip route replace default via 198.19.7.1").await?;
+        let status = json!({"status": {"addresses": [{"type": "InternalIP", "address": ip}]}});
+        nodes.patch_status(node, &PatchParams::default(), &Patch::Merge(status)).await?;
+    }
+    Ok(())
+}
+
+/// Waits until `vip` is on one of `nodes` and nowhere else, and returns that node.
+async fn only_owner(segment: &BareSegment, vip: IpAddr, nodes: &[&str]) -> Result<String> {
+    wait::answer(&format!("{vip} on one of {nodes:?}"), LATER, || async {
+        let owners = carrying(segment, vip).await?;
+        let owner = owners.first().context("no node has it")?;
+        ensure!(owners.len() == 1 && nodes.contains(&owner.as_str()), "{owners:?} have it");
+        Ok(owner.clone())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn each_address_stays_on_the_nodes_of_its_subnet() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
+    add_second_segment(&segment).await?;
+    let first_vip = ipv4(100);
+    let second_vip: IpAddr = "198.19.7.100".parse()?;
+    segment.expose("first", &[first_vip], segment.nodes()).await?;
+    segment.expose("second", &[second_vip], segment.nodes()).await?;
+    segment.start_announcers(&[])?;
+    for node in segment.nodes() {
+        wait::answer(&format!("the candidates on {node}"), LATER, || async {
+            let entries = segment.status_of(node).await?.candidates;
+            let candidates: Vec<_> = entries.into_iter().filter_map(|entry| entry.nodes).collect();
+            ensure!(candidates == [vec!["n1"], vec!["n2", "n3"]], "{candidates:?}");
+            Ok(())
+        })
+        .await?;
+    }
+    only_owner(&segment, first_vip, &["n1"]).await?;
+    let owner = only_owner(&segment, second_vip, &["n2", "n3"]).await?;
+
+    // `set_cordoned` would wait for all nodes to hear each other.
+    for node in ["n1", owner.as_str()] {
+        segment.change_node(node, &json!({"spec": {"unschedulable": true}})).await?;
+    }
+    let neighbor = if owner == "n2" { "n3" } else { "n2" };
+    only_owner(&segment, second_vip, &[neighbor]).await?;
+    only_owner(&segment, first_vip, &["n1"]).await?;
+    Ok(())
 }

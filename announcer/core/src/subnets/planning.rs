@@ -7,11 +7,13 @@ use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::reserved_addresses::NodeAddressKind;
 use crate::model::state::State;
 use crate::model::subnets::NodeSubnets;
+use crate::model::vip_groups::VipGroups;
 use ipnet::IpNet;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use types::address::Vip;
+use types::kubernetes::Role;
 
 /// Most subnets that a node publishes.
 pub const MAX_SUBNETS: usize = 64;
@@ -35,11 +37,17 @@ pub struct OwnSubnets {
     pub published: Arc<NodeSubnets>,
     /// Those on interfaces with VIP groups. Only they need renewals: the subnet of its pods would make every node renew.
     pub in_use: BTreeSet<IpNet>,
+    /// It publishes only once another node has: addresses in nobody's subnet need no Leases.
+    pub waits_for_others: bool,
 }
 
-/// Returns the plan for a node that has VIP groups on the interfaces `in_use`.
+/// Returns the plan for a node that has these VIP `groups`.
 #[must_use]
-pub fn plan_subnets(in_use: &[&InterfaceName], state: &State, config: &Config) -> SubnetPlan {
+pub fn plan_subnets(
+    groups: &BTreeMap<InterfaceName, Arc<VipGroups>>,
+    state: &State,
+    config: &Config,
+) -> SubnetPlan {
     if !state.network.is_synced() || !state.cluster.is_listed() {
         return SubnetPlan::Undecided;
     }
@@ -48,12 +56,23 @@ pub fn plan_subnets(in_use: &[&InterfaceName], state: &State, config: &Config) -
         return SubnetPlan::Off;
     }
     let own = own_subnets(state, config);
-    if !may_differ_from_others(&own, state, config) {
-        return SubnetPlan::Off;
+    let Some(node) = state.cluster.node(&config.node) else { return SubnetPlan::Off };
+    let Some(node_ip) = node.addresses.first() else { return SubnetPlan::Off };
+    let mut waits_for_others = false;
+    if subnet_of(*node_ip, &own).is_none_or(|subnet| !has_node_outside(subnet, state)) {
+        // All nodes have the subnets of the Nodes' addresses. Any other subnet may be on some of them only.
+        let of_other_family = node.addresses.iter().find(|ip| ip.is_ipv4() != node_ip.is_ipv4());
+        let node_ips = std::iter::once(node_ip).chain(of_other_family);
+        let common: Vec<IpNet> = node_ips.filter_map(|ip| subnet_of(*ip, &own)).collect();
+        let outside = addresses_outside(&common, groups, state, config);
+        if outside.is_empty() {
+            return SubnetPlan::Off;
+        }
+        waits_for_others = outside.iter().all(|vip| subnet_of(vip.ip(), &own).is_none());
     }
-    let used = own.subnets.iter().filter(|(interface, _)| in_use.contains(&interface));
+    let used = own.subnets.iter().filter(|(interface, _)| groups.contains_key(interface));
     let in_use = used.map(|(_, subnet)| *subnet).collect();
-    SubnetPlan::Exchange(OwnSubnets { published: Arc::new(own), in_use })
+    SubnetPlan::Exchange(OwnSubnets { published: Arc::new(own), in_use, waits_for_others })
 }
 
 fn own_subnets(state: &State, config: &Config) -> NodeSubnets {
@@ -76,24 +95,8 @@ fn own_subnets(state: &State, config: &Config) -> NodeSubnets {
     NodeSubnets { default, subnets }
 }
 
-/// Returns whether other nodes may announce in other subnets than this one.
-fn may_differ_from_others(own: &NodeSubnets, state: &State, config: &Config) -> bool {
-    let Some(node) = state.cluster.node(&config.node) else { return false };
-    let Some(node_ip) = node.addresses.first() else { return false };
-    if let Some((interface, subnet)) = subnet_of(*node_ip, own) {
-        if has_node_outside(*subnet, state) {
-            return true;
-        }
-        if own.default.as_ref() == Some(interface) {
-            return false;
-        }
-    }
-    // The addresses of Nodes are in another network than Services, and say nothing about that of Services.
-    has_address_outside(own, state, config)
-}
-
-fn subnet_of(ip: IpAddr, own: &NodeSubnets) -> Option<&(InterfaceName, IpNet)> {
-    own.subnets.iter().find(|(_, subnet)| subnet.contains(&ip))
+fn subnet_of(ip: IpAddr, own: &NodeSubnets) -> Option<IpNet> {
+    own.subnets.iter().map(|(_, subnet)| *subnet).find(|subnet| subnet.contains(&ip))
 }
 
 fn has_node_outside(subnet: IpNet, state: &State) -> bool {
@@ -104,11 +107,24 @@ fn has_node_outside(subnet: IpNet, state: &State) -> bool {
     })
 }
 
-/// Returns whether a Service has a layer 2 address that is in no subnet of this node.
-fn has_address_outside(own: &NodeSubnets, state: &State, config: &Config) -> bool {
+/// Returns the layer 2 addresses of Services that are in none of `subnets`.
+fn addresses_outside(
+    subnets: &[IpNet],
+    groups: &BTreeMap<InterfaceName, Arc<VipGroups>>,
+    state: &State,
+    config: &Config,
+) -> Vec<Vip> {
     let cluster = &state.cluster;
-    let needs_subnet =
-        |vip: Vip| Announcement::resolve(config, cluster.pools.of(vip), false).prefers_own_subnet();
-    let mut vips = cluster.services().flat_map(|service| cluster.reported_vips(service));
-    vips.any(|vip| subnet_of(vip.ip(), own).is_none() && needs_subnet(vip))
+    let is_outside = |vip: &Vip| {
+        !subnets.iter().any(|subnet| subnet.contains(&vip.ip()))
+            && Announcement::resolve(config, cluster.pools.of(*vip), false).prefers_own_subnet()
+    };
+    // At the start the groups wait for this answer. Later the statuses will not do, because they depend on it.
+    if !state.is_synced() {
+        let reported = cluster.services().flat_map(|service| cluster.reported_vips(service));
+        return reported.filter(is_outside).collect();
+    }
+    let all = groups.values().flat_map(|on_interface| on_interface.values());
+    let of_services = all.filter(|group| group.role == Role::Services);
+    of_services.flat_map(|group| group.l2_vips()).copied().filter(is_outside).collect()
 }

@@ -17,7 +17,11 @@ fn own(subnet: &str) -> OwnSubnets {
     let eth0 = InterfaceName("eth0".to_owned());
     let subnet: IpNet = subnet.parse().unwrap();
     let published = NodeSubnets { default: Some(eth0.clone()), subnets: vec![(eth0, subnet)] };
-    OwnSubnets { published: Arc::new(published), in_use: BTreeSet::from([subnet]) }
+    OwnSubnets {
+        published: Arc::new(published),
+        in_use: BTreeSet::from([subnet]),
+        waits_for_others: false,
+    }
 }
 
 fn lease(subnet: &str, version: u64, age_seconds: u64) -> SubnetLease {
@@ -90,4 +94,15 @@ fn changed_or_deleted_lease_is_written_at_once_and_retried_after_a_pause() {
 fn format_of_the_annotation_stays() {
     let text = r#"{"default":"eth0","subnets":[["eth0","192.0.2.0/24"]]}"#;
     assert_eq!(serde_json::to_string(&*own(A).published).unwrap(), text);
+}
+
+#[test]
+fn node_without_the_subnet_publishes_only_after_another() {
+    let waiting = OwnSubnets { waits_for_others: true, ..own(A) };
+    let mut leases = SubnetLeases::new(name("n1"), at(0));
+    leases.on_synced();
+    assert_eq!(leases.next_write(&waiting), None);
+    assert_eq!(leases.known_subnets(&waiting), Some(KnownSubnets::default()));
+    leases.on_lease(at(1), name("n3"), lease(B, 1, 0));
+    assert_eq!(leases.next_write(&waiting), Some(at(0)));
 }

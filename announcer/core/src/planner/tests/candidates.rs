@@ -69,7 +69,7 @@ fn group_and_report_have_the_preferred_candidates() {
 }
 
 #[test]
-fn subnets_are_exchanged_only_with_a_node_in_another_subnet() {
+fn subnets_are_exchanged_with_a_node_in_another_subnet() {
     let mut state = three_racks();
     for (ip, kind, is_off) in [
         ("192.0.2.2", NodeAddressKind::Primary, true),
@@ -82,7 +82,11 @@ fn subnets_are_exchanged_only_with_a_node_in_another_subnet() {
             &mut state,
             ClusterEvent::Reserved(ReservedAddressEvent::NodeAddressesChanged(addresses)),
         );
-        assert_eq!(plan_subnets(&[], &state.common, &config()) == SubnetPlan::Off, is_off, "{ip}");
+        assert_eq!(
+            plan_subnets(&BTreeMap::new(), &state.common, &config()) == SubnetPlan::Off,
+            is_off,
+            "{ip}"
+        );
     }
 }
 
@@ -91,7 +95,7 @@ fn services_wait_for_the_first_answer_about_subnets() {
     let mut state = three_racks();
     apply(&mut state, ClusterEvent::SubnetsAwaited);
     assert!(plan(&state, &config()).incomplete);
-    assert_eq!(plan_subnets(&[], &state.common, &config()), SubnetPlan::Off);
+    assert_eq!(plan_subnets(&BTreeMap::new(), &state.common, &config()), SubnetPlan::Off);
     apply(&mut state, ClusterEvent::SubnetsChanged(KnownSubnets::default()));
     assert!(!plan(&state, &config()).incomplete);
 }
@@ -119,4 +123,29 @@ fn groups_that_are_added_one_by_one_share_their_candidates() {
     }
     assert_eq!(maps.len(), 2);
     assert!(Arc::ptr_eq(maps[0], maps[1]));
+}
+
+#[test]
+fn address_outside_the_subnet_of_the_nodes_starts_the_exchange() {
+    for (address, expected) in
+        [("192.0.2.10", None), ("198.51.100.10", Some(false)), ("203.0.113.10", Some(true))]
+    {
+        let mut state = three_racks();
+        state.apply(Event::Network(NetworkEvent::AddressUpdated(HostAddress {
+            interface: InterfaceName("eth0".to_owned()),
+            ip: "198.51.100.1".parse().unwrap(),
+            prefix_len: 24,
+            owner: AddressOwner::OtherProgram,
+            is_temporary: false,
+        })));
+        let web = service("web", address);
+        state.apply(endpoint(&web));
+        apply(&mut state, ClusterEvent::ServiceUpdated(web));
+        let groups = plan(&state, &config()).vip_groups;
+        let waits_for_others = match plan_subnets(&groups, &state.common, &config()) {
+            SubnetPlan::Exchange(own) => Some(own.waits_for_others),
+            SubnetPlan::Off | SubnetPlan::Undecided => None,
+        };
+        assert_eq!(waits_for_others, expected, "{address}");
+    }
 }
