@@ -164,6 +164,26 @@ fn text_output_has_a_line_for_each_vip_and_each_node() {
 }
 
 #[test]
+fn owner_on_another_segment_is_unknown() {
+    let context = announcer_core::status::StatusContext {
+        installed_vips: BTreeMap::new(),
+        services: services(),
+        notes: Vec::new(),
+    };
+    let now = Time::at(Duration::from_secs(200));
+    let mut status = Status::new(&sender("n1"), now, &reports(), context);
+    status.groups[0].owner = None;
+    for (candidate, is_unknown) in [("n1", false), ("n2", false), ("n9", true)] {
+        status.candidates = vec![announcer_core::status::candidates::CandidatesStatus {
+            addresses: BTreeSet::from([vip(1).ip()]),
+            nodes: Some(vec![candidate.to_owned()]),
+            ..Default::default()
+        }];
+        assert_eq!(status::render_status(&status).contains("(unknown)"), is_unknown, "{candidate}");
+    }
+}
+
+#[test]
 fn status_of_older_version_is_parsed() {
     let answer = r#"{"node": "n1", "instance": "svc", "links": [], "claims": [], "members": [], "notes": []}"#;
     let status: Status = serde_json::from_str(answer).unwrap();

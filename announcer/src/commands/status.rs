@@ -206,7 +206,7 @@ fn address_from_file(file: ConfigFile, environment: &[(String, String)]) -> Opti
 /// The line of a VIP is complete in itself, so that `grep` finds everything about it.
 pub(crate) fn render_status(status: &Status) -> String {
     let mut parts = Vec::new();
-    let rows: Vec<_> = status.groups.iter().flat_map(group_rows).collect();
+    let rows: Vec<_> = status.groups.iter().flat_map(|group| group_rows(status, group)).collect();
     if rows.is_empty() {
         parts.push("No VIPs.\n".to_owned());
     } else {
@@ -247,23 +247,30 @@ pub(crate) fn render_status(status: &Status) -> String {
 }
 
 /// Returns one row per VIP. A VIP group without VIPs has a row, too, because it has an owner.
-fn group_rows(group: &VipGroupStatus) -> Vec<[String; 9]> {
+fn group_rows(status: &Status, group: &VipGroupStatus) -> Vec<[String; 9]> {
+    let is_elsewhere = group.owner.is_none() && status.hears_no_candidate(group);
     if group.addresses.is_empty() {
-        return vec![group_row(group, None)];
+        return vec![group_row(group, None, is_elsewhere)];
     }
-    group.addresses.iter().map(|address| group_row(group, Some(address))).collect()
+    group.addresses.iter().map(|address| group_row(group, Some(address), is_elsewhere)).collect()
 }
 
-fn group_row(group: &VipGroupStatus, address: Option<&AddressStatus>) -> [String; 9] {
+fn group_row(
+    group: &VipGroupStatus,
+    address: Option<&AddressStatus>,
+    is_elsewhere: bool,
+) -> [String; 9] {
     let or_dash = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
     let owner = match &group.owner {
         Some(owner) if group.ours => format!("{owner} (here)"),
+        None if is_elsewhere => "(unknown)".to_owned(),
         owner => owner.clone().unwrap_or_else(|| "(none)".to_owned()),
     };
     let note = match address {
         _ if group.owner_silent => "no hellos from owner",
         Some(address) if group.ours && !group.routed && !address.here => "not configured yet",
         Some(address) if !group.ours && address.here => "still configured here",
+        _ if is_elsewhere => "no candidate on this segment",
         _ => "",
     };
     let services =
@@ -440,7 +447,7 @@ mod tests {
                 "addresses": [{"address": "192.0.2.1", "services": [], "here": false}], "routed": routed,
             });
             let group: VipGroupStatus = serde_json::from_value(group).unwrap();
-            let [.., note] = group_row(&group, group.addresses.first());
+            let [.., note] = group_row(&group, group.addresses.first(), false);
             assert_eq!(note, expected);
         }
     }

@@ -4,6 +4,7 @@ use crate::model::candidates::{Candidates, Condition};
 use crate::model::eligible_service::EligibleService;
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
+use crate::status::{Status, VipGroupStatus};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -17,7 +18,7 @@ pub struct CandidatesStatus {
     pub addresses: BTreeSet<IpAddr>,
     /// Their named pool.
     pub pool: Option<String>,
-    /// The nodes that may announce them, wherever pods are; `None`: all.
+    /// The nodes that may announce them, wherever pods are, sorted; `None`: all.
     pub nodes: Option<Vec<String>>,
     /// Those that the pool prefers.
     pub preferred_nodes: Vec<String>,
@@ -94,5 +95,18 @@ impl CandidatesStatus {
         let (what, _) =
             self.lacking.iter().find(|(_, nodes)| nodes.iter().any(|name| name == node))?;
         Some(what.as_str())
+    }
+}
+
+impl Status {
+    /// Returns whether `group` has candidates, and this node neither is nor hears one. It cannot know the owner then.
+    #[must_use]
+    pub fn hears_no_candidate(&self, group: &VipGroupStatus) -> bool {
+        let Some(first) = group.addresses.first() else { return false };
+        let entry = self.candidates.iter().find(|entry| entry.addresses.contains(&first.address));
+        let Some(nodes) = entry.and_then(|entry| entry.nodes.as_ref()) else { return false };
+        let members = self.members.iter().filter(|member| member.interface == group.interface);
+        let mut here = members.map(|member| &member.node).chain([&self.node]);
+        !nodes.is_empty() && here.all(|node| nodes.binary_search(node).is_err())
     }
 }
