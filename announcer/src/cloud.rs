@@ -12,7 +12,7 @@ use crate::daemon::Daemon;
 use crate::k8s::provider_id::read_provider_id;
 use announcer_core::cloud::mover::{self, Mover};
 use announcer_core::cloud::notifier::{self, Notifier, NotifyState};
-use announcer_core::cloud::planning::CloudState;
+use announcer_core::cloud::planning::{CloudState, OutsideCloud};
 use announcer_core::cloud::refusals::{GivenUp, Refusals};
 use announcer_core::cloud::{self, Assignments, Limits, OwnerStore, PROBLEM_NOTE_PREFIX};
 use announcer_core::model::interface_input::InterfaceInputs;
@@ -65,6 +65,7 @@ impl CloudMetrics {
 struct CloudChannels {
     interfaces_rx: watch::Receiver<Arc<InterfaceInputs>>,
     ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
+    outside_rx: watch::Receiver<OutsideCloud>,
     store: OwnerStore,
     records_rx: watch::Receiver<Option<Arc<RecordedOwners>>>,
     /// `spec.providerID` of this Node, once it is known.
@@ -115,6 +116,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
     let channels = CloudChannels {
         interfaces_rx: context.interfaces.subscribe(),
         ownership_rx: context.ownership.subscribe(),
+        outside_rx: daemon
+            .watch_plan_part(|_, state| OutsideCloud::new(&state.common.cluster.pools)),
         store: context.config.owner_store(),
         records_rx: context.records.subscribe(),
         provider_id_rx,
@@ -165,6 +168,7 @@ impl Driver {
                 biased;
                 Ok(()) = channels.ownership_rx.changed() => self.read_claims(&mut channels),
                 Ok(()) = channels.interfaces_rx.changed() => self.read_claims(&mut channels),
+                Ok(()) = channels.outside_rx.changed() => self.read_claims(&mut channels),
                 Ok(()) = channels.records_rx.changed() => self.read_claims(&mut channels),
                 Ok(()) = channels.provider_id_rx.changed() => self.read_provider_id(&mut channels),
                 () = signals::wait_for_shutdown(&mut shutdown_rx), if !is_shutting_down => is_shutting_down = true,
@@ -190,7 +194,8 @@ impl Driver {
         let records = channels.records_rx.borrow_and_update().clone();
         let claims =
             cloud::claims(&self.node, &interfaces, &ownership, channels.store, records.as_deref());
-        self.drive_mover(Some(mover::Input::ClaimsChanged(claims.clone())));
+        let for_api = channels.outside_rx.borrow_and_update().claims_for_api(claims.clone());
+        self.drive_mover(Some(mover::Input::ClaimsChanged(for_api)));
         let unchanged = self.api.as_ref().map(|(mover, _)| {
             mover.refusals().unchanged_groups(&self.node, &interfaces, records.as_deref())
         });

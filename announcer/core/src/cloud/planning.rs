@@ -1,16 +1,19 @@
 //! The cloud in the plan: status and warnings of Services, and the health of this node.
 
-use crate::cloud::Assignments;
 use crate::cloud::refusals::Refusals;
+use crate::cloud::{Assignments, Claims};
 use crate::model::affected::{Affected, changed_keys};
 use crate::model::eligible_service::{Contribution, EligibleService};
 use crate::model::needs::CloudAccess;
+use crate::model::pools::KnownPools;
 use crate::model::problems::{NodeError, ServiceWarning};
 use crate::model::state::State;
 use crate::model::vip_groups::{EligibleNodes, VipGroups};
+use ipnet::IpNet;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::address::Vip;
+use types::kubernetes::Role;
 
 /// State of the owned addresses in the cloud.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -83,5 +86,47 @@ impl CloudState {
 
     fn problem(&self, vip: Vip) -> Option<&String> {
         self.assignments.get(&vip)?.problem.as_ref()
+    }
+}
+
+/// The addresses of pools with `announce`. The cloud does not know them, and its refusal would make each node give them up.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct OutsideCloud {
+    prefixes: Vec<IpNet>,
+}
+
+impl OutsideCloud {
+    /// Finds them in `pools`.
+    #[must_use]
+    pub fn new(pools: &KnownPools) -> Self {
+        let with_mode = pools.announced().filter(|pool| pool.announcement.announce.is_some());
+        Self { prefixes: with_mode.flat_map(|pool| &pool.prefixes).copied().collect() }
+    }
+
+    /// Returns the other `claims`, which the API has to move.
+    #[must_use]
+    pub fn claims_for_api(&self, mut claims: Claims) -> Claims {
+        claims.retain(|vip, claim| claim.role == Role::ControlPlane || !self.contains(*vip));
+        claims
+    }
+
+    fn contains(&self, vip: Vip) -> bool {
+        self.prefixes.iter().any(|prefix| prefix.contains(&vip.ip()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_pool_with_announce_is_outside_the_cloud() {
+        for (field, is_outside) in [("announce: layer2", true), ("nodes: [rack=a]", false)] {
+            let pool = format!("{{addresses: 192.0.2.8/29, {field}}}");
+            let pools = KnownPools::from_data(&BTreeMap::from([("pool-a".to_owned(), pool)]));
+            let outside = OutsideCloud::new(&pools);
+            assert_eq!(outside.contains("192.0.2.10".parse().unwrap()), is_outside, "{field}");
+            assert!(!outside.contains("192.0.2.20".parse().unwrap()));
+        }
     }
 }
