@@ -2,7 +2,7 @@
 //! clients; the API server, the election, two DHCP servers and the routers are models.
 //!
 //! A few edits come in quick succession, then the walk rests and [`invariants`] are checked. A Service that was not edited keeps its
-//! addresses all the time.
+//! addresses all the time. With [`Circumstances::has_pools`], named pools and the labels of Nodes are edited, too.
 
 #![expect(clippy::indexing_slicing, reason = "nodes and networks are numbered and never removed")]
 
@@ -10,6 +10,7 @@ mod api;
 mod election;
 pub mod invariants;
 mod node;
+mod pools;
 mod router;
 pub mod user;
 
@@ -27,8 +28,10 @@ use api::Api;
 use election::Election;
 use invariants::{Observation, Unedited};
 use node::{Node, NodeInput, NodeOutput};
+use pools::{Administrator, PoolEdit};
 use router::Router;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 use types::address::{Family, Vip};
 use types::dhcp::derived_mac;
@@ -43,6 +46,9 @@ const REST: Duration = Duration::from_secs(90);
 const LEASE_TIME: Duration = Duration::from_secs(3_600);
 /// Longest time for which the address of a Service that was not edited is on no node, while it moves with one that was.
 const MAX_GAP: Duration = Duration::from_secs(1);
+/// After an edit of pools, the other addresses are compared so many times, and so far apart.
+const POOL_EDIT_STEPS: usize = 100;
+const POOL_EDIT_STEP: Duration = Duration::from_millis(10);
 
 /// How a run is played.
 #[derive(Debug, Clone, Copy, Default)]
@@ -51,6 +57,13 @@ pub struct Circumstances {
     pub traces: bool,
     /// Of the DHCP servers.
     pub defect: Option<Defect>,
+    /// Pools and labels are edited, too. Such a run has other edits of Services than the same seed without pools.
+    pub has_pools: bool,
+}
+
+impl Circumstances {
+    /// The walk with pools.
+    pub const POOLS: Self = Self { traces: false, defect: None, has_pools: true };
 }
 
 enum SimEvent {
@@ -67,6 +80,10 @@ struct World {
     rng: Rng,
     queue: EventQueue<SimEvent>,
     user: User,
+    has_pools: bool,
+    administrator: Administrator,
+    /// A pool has left a Service without a node since the last rest.
+    was_blocked: bool,
     api: Api,
     /// `None` while a process restarts.
     nodes: [Option<Node>; NODES],
@@ -124,6 +141,7 @@ impl World {
     fn edit(&mut self, edit: &Edit) -> Result<(), String> {
         self.tell(|| format!("EDIT {edit:?}"));
         self.unedited.note(edit);
+        self.note_blocked_pools();
         match edit {
             Edit::Restart(node) => self.restart(*node)?,
             Edit::Reconfigure(settings) => {
@@ -150,6 +168,67 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    fn edit_pools(&mut self, edit: PoolEdit) {
+        self.tell(|| format!("EDIT {edit:?}"));
+        self.unedited.allow_gap(&self.administrator.concerned_by(edit));
+        let event = self.administrator.apply(edit);
+        self.watch(&event);
+        self.note_blocked_pools();
+    }
+
+    fn note_blocked_pools(&mut self) {
+        for pool in self.administrator.blocked_pools(&self.user) {
+            self.unedited.allow_gap(&pools::addresses_of(pool));
+            self.was_blocked = true;
+        }
+    }
+
+    /// Checks the pools at rest. Then it gives every Service a node again, as the other invariants expect.
+    fn check_and_unblock_pools(&mut self) -> Result<(), String> {
+        self.administrator.check(&self.observe())?;
+        for pool in self.administrator.blocked_pools(&self.user) {
+            self.edit_pools(self.administrator.unblock(pool));
+            self.run_for(REST)?;
+        }
+        // Without an owner, no node may have removed the mappings or released the former lease of a Service. Those expire.
+        if std::mem::take(&mut self.was_blocked) {
+            self.run_for(LEASE_TIME + REST)?;
+        }
+        Ok(())
+    }
+
+    /// Makes one edit of pools or labels at rest, and checks that all other addresses stay on their nodes.
+    fn edit_pools_at_rest(&mut self) -> Result<(), String> {
+        let edit = PoolEdit::random(&mut self.rng);
+        let concerned = self.administrator.concerned_by(edit);
+        let before = self.holders_except(&concerned);
+        self.edit_pools(edit);
+        for _ in 0..POOL_EDIT_STEPS {
+            self.run_for(POOL_EDIT_STEP)?;
+            let after = self.holders_except(&concerned);
+            if after != before {
+                return Err(format!("{edit:?} has changed {before:?} to {after:?}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn holders_except(&self, excepted: &[IpAddr]) -> BTreeSet<(Vip, String)> {
+        let mut holders = BTreeSet::new();
+        for node in self.nodes.iter().flatten() {
+            holders.extend(node.addresses().map(|(_, vip)| (vip, node.name().to_owned())));
+        }
+        holders.retain(|(vip, _)| !excepted.contains(&vip.ip()));
+        holders
+    }
+
+    /// Returns the initial lists of a process.
+    fn list(&self) -> Vec<ClusterEvent> {
+        let mut listed = if self.has_pools { self.administrator.list() } else { Vec::new() };
+        listed.extend(self.api.list());
+        listed
     }
 
     fn execute(&mut self, index: usize, output: NodeOutput) {
@@ -217,7 +296,7 @@ impl World {
                 self.nodes[node] = Some(Node::new(
                     node,
                     self.settings,
-                    self.api.list(),
+                    self.list(),
                     Time::at(self.now),
                     self.rng.next(),
                 ));
@@ -311,16 +390,24 @@ impl World {
     fn play_round(&mut self) -> Result<(), String> {
         let seen = self.observe();
         self.unedited = Unedited::new(&self.user, &seen);
+        if self.has_pools {
+            self.edit_pools_at_rest()?;
+        }
         let mut edits = Vec::new();
         for _ in 0..self.rng.between(1, 4) {
             let edit = self.user.next_edit(&mut self.rng, &seen);
             self.edit(&edit)?;
             edits.push(edit);
+            if self.has_pools && self.rng.one_in(3) {
+                let edit = PoolEdit::random(&mut self.rng);
+                self.edit_pools(edit);
+            }
             let longest = [20, 300, 3_000][self.rng.between(0, 2)];
             let pause = self.rng.time(Duration::from_millis(longest));
             self.run_for(pause)?;
         }
         self.run_for(REST)?;
+        self.check_and_unblock_pools()?;
         // A client learns of that when it renews; from a silent server, only by the end of its lease.
         let is_taken_back = edits.iter().any(|edit| matches!(edit, Edit::ServerTakesBack { .. }));
         // What a process was about to release or remove when it ended expires.
@@ -350,13 +437,17 @@ pub fn run(seed: u64, circumstances: Circumstances) -> Result<(), Violation> {
         defect,
         ..ModelServer::default()
     };
-    let user = User::new(user::Network::Modelled);
+    let mut user = User::new(user::Network::Modelled);
+    user.prefers_static = circumstances.has_pools;
     let mut world = World {
         now: Duration::ZERO,
         rng,
         queue: EventQueue::default(),
         settings: user.settings,
         user,
+        has_pools: circumstances.has_pools,
+        administrator: Administrator::default(),
+        was_blocked: false,
         api: Api::default(),
         nodes: Default::default(),
         starts: [0; NODES],
@@ -372,10 +463,16 @@ pub fn run(seed: u64, circumstances: Circumstances) -> Result<(), Violation> {
     let mut play = || {
         (0..NODES).try_for_each(|node| world.restart(node))?;
         world.run_for(Duration::from_secs(5))?;
+        if world.has_pools {
+            for edit in PoolEdit::first(&mut world.rng) {
+                world.edit_pools(edit);
+            }
+        }
         for edit in world.user.first_edits(&mut world.rng) {
             world.edit(&edit)?;
         }
         world.run_for(REST)?;
+        world.check_and_unblock_pools()?;
         invariants::check(&world.user, &world.observe())?;
         (0..ROUNDS).try_for_each(|_| world.play_round())
     };

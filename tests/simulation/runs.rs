@@ -351,6 +351,8 @@ fn dhcp_addresses_are_always_leased_and_no_lease_leaks() -> Result<()> {
 
 /// Of so many seeds one is played with edits.
 const EDITS_SHARE: u64 = 10;
+/// And with edits of pools.
+const POOL_EDITS_SHARE: u64 = 100;
 /// Seeds of those runs that have shown a fault.
 const EDITS_REGRESSIONS: &[u64] = &[
     529, 601, 663, 982, 1_178, 1_451, 1_749, 1_759, 1_791, 1_863, 1_929, 1_965, 3_138, 3_159,
@@ -365,10 +367,21 @@ fn network_agrees_with_services_after_any_edits() -> Result<()> {
         .iter()
         .copied()
         .chain(0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / EDITS_SHARE);
+    play_edits(all, edits::Circumstances::default())
+}
+
+#[test]
+fn addresses_follow_edits_of_pools_and_labels() -> Result<()> {
+    let count = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / POOL_EDITS_SHARE;
+    play_edits(0..count, edits::Circumstances::POOLS)
+}
+
+/// Plays `all` seeds, or only the one in `SEED`.
+fn play_edits(all: impl Iterator<Item = u64>, circumstances: edits::Circumstances) -> Result<()> {
     let seeds =
         number("SEED")?.map_or_else(|| all.collect(), |seed| BTreeSet::from([seed])).into_iter();
     let circumstances =
-        edits::Circumstances { traces: std::env::var_os("TRACE").is_some(), defect: None };
+        edits::Circumstances { traces: std::env::var_os("TRACE").is_some(), ..circumstances };
     let failures: Vec<_> =
         seeds.filter_map(|seed| Some(edits::run(seed, circumstances).err()?.to_string())).collect();
     anyhow::ensure!(
@@ -382,7 +395,8 @@ fn network_agrees_with_services_after_any_edits() -> Result<()> {
 
 #[test]
 fn checker_notices_lease_that_outlives_its_service() {
-    let circumstances = edits::Circumstances { traces: false, defect: Some(Defect::NoRelease) };
+    let circumstances =
+        edits::Circumstances { defect: Some(Defect::NoRelease), ..edits::Circumstances::default() };
     let is_noticed = |seed| {
         edits::run(seed, circumstances)
             .is_err_and(|violation| violation.sentence.contains("servers have leased"))

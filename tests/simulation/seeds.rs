@@ -28,7 +28,7 @@ const NAMED_POOLS: allocation::Circumstances =
 const OTHER_PROGRAMS: allocation::Circumstances =
     allocation::Circumstances { has_other_programs: true, ..allocation::Circumstances::USUAL };
 
-const SIMULATIONS: [(&str, Simulation); 13] = [
+const SIMULATIONS: [(&str, Simulation); 14] = [
     ("election", |seed| election::run(seed).map(drop)),
     ("segment", |seed| segment::run(seed, segment::Circumstances::USUAL).map(drop)),
     ("restarts", |seed| segment::run(seed, segment::Circumstances::RESTARTS).map(drop)),
@@ -39,6 +39,7 @@ const SIMULATIONS: [(&str, Simulation); 13] = [
     ("cloud", |seed| cloud::run(seed, cloud::Circumstances::USUAL).map(drop)),
     ("dsr", |seed| dsr::run(seed, None).map(drop)),
     ("edits", |seed| edits::run(seed, edits::Circumstances::default())),
+    ("pool-edits", |seed| edits::run(seed, edits::Circumstances::POOLS)),
     ("allocation", |seed| allocation::run(seed, allocation::Circumstances::USUAL).map(drop)),
     ("named-pools", |seed| allocation::run(seed, NAMED_POOLS).map(drop)),
     ("other-programs", |seed| allocation::run(seed, OTHER_PROGRAMS).map(drop)),

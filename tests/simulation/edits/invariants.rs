@@ -8,6 +8,7 @@ use announcer_core::dhcp::services::default_macvlan;
 use announcer_core::port_mapping::record::parse_record;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::net::IpAddr;
 use types::address::{Family, MacAddress, Vip};
 use types::annotations::{
     DHCP_LEASE, FORWARD_UPNP, HOSTNAME, HWADDR, MACVLAN_NAME, PORT_MAPPINGS, REQUESTED_IP,
@@ -356,6 +357,15 @@ impl Unedited {
                 self.0.values_mut().for_each(|holding| holding.is_announced = false)
             }
             Edit::Replace(_) | Edit::SetPods(..) => {}
+        }
+    }
+
+    /// Allows `addresses` to be on no node. They still have to stay in the statuses.
+    pub(super) fn allow_gap(&mut self, addresses: &[IpAddr]) {
+        for holding in self.0.values_mut() {
+            if holding.vips.iter().any(|vip| addresses.contains(&vip.ip())) {
+                holding.is_announced = false;
+            }
         }
     }
 

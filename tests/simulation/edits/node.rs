@@ -83,7 +83,7 @@ pub(super) struct Node {
     outputs: Vec<NodeOutput>,
 }
 
-fn node_name(index: usize) -> NodeName {
+pub(super) fn node_name(index: usize) -> NodeName {
     NodeName(format!("n{}", index + 1))
 }
 
@@ -124,17 +124,19 @@ fn network_events(index: u8) -> Vec<NetworkEvent> {
     events
 }
 
+pub(super) fn node_object(index: usize, labels: Labels) -> kubernetes::Node {
+    kubernetes::Node {
+        name: node_name(index),
+        health: NodeHealth::HEALTHY,
+        service_labels: BTreeMap::new(),
+        labels,
+        addresses: vec![address(0, Family::V4, 11 + index as u8)],
+    }
+}
+
 fn node_events(own: usize) -> impl Iterator<Item = ClusterEvent> {
-    let nodes = (0..NODES).map(|index| {
-        let addresses = vec![address(0, Family::V4, 11 + index as u8)];
-        ClusterEvent::NodeUpdated(kubernetes::Node {
-            name: node_name(index),
-            health: NodeHealth::HEALTHY,
-            service_labels: BTreeMap::new(),
-            labels: Labels::default(),
-            addresses,
-        })
-    });
+    let nodes =
+        (0..NODES).map(|index| ClusterEvent::NodeUpdated(node_object(index, Labels::default())));
     let others = (0..NODES).filter(|index| *index != own).map(node_name).collect();
     nodes.chain([ClusterEvent::NodesSynced, ClusterEvent::HeardNodesChanged(others)])
 }

@@ -110,10 +110,12 @@ pub struct User {
     pub pods: BTreeMap<String, Vec<String>>,
     /// Of the nodes.
     pub settings: Settings,
+    /// Static addresses are chosen more often, because only those are in named pools.
+    pub(super) prefers_static: bool,
     network: Network,
 }
 
-fn one_of<T: Clone>(rng: &mut Rng, choices: &[T]) -> T {
+pub(super) fn one_of<T: Clone>(rng: &mut Rng, choices: &[T]) -> T {
     choices[rng.between(0, choices.len() - 1)].clone()
 }
 
@@ -123,7 +125,13 @@ impl User {
     pub const fn new(network: Network) -> Self {
         let settings =
             Settings { elects_per_service: false, maps_ports: true, uses_node_mac: false };
-        Self { manifests: BTreeMap::new(), pods: BTreeMap::new(), settings, network }
+        Self {
+            manifests: BTreeMap::new(),
+            pods: BTreeMap::new(),
+            settings,
+            prefers_static: false,
+            network,
+        }
     }
 
     /// Returns the edits that create all Services.
@@ -259,6 +267,9 @@ impl User {
             on_network(50 + number),
             on_network(60),
         ];
+        if self.prefers_static {
+            choices.extend([50 + number, 50 + number, 50 + number, 60].map(on_network));
+        }
         choices.extend(leased.take(2).map(ToString::to_string));
         manifest.set(LOADBALANCER_IPS, Some(one_of(rng, &choices)));
     }
