@@ -21,6 +21,7 @@ mod members;
 mod named_pools;
 mod peers;
 mod pool_edit;
+mod pool_failover;
 mod report;
 mod scale;
 mod segment;
@@ -74,6 +75,7 @@ async fn measure(part: &str, report: &mut Report) -> Result<()> {
         "cloud" => cloud::measure(report).await,
         "named-pools" => named_pools::measure(report).await,
         "pool-edit" => pool_edit::measure(report).await,
+        "pool-failover" => pool_failover::measure(report).await,
         "services" => services(&Cluster::ready().await?, report).await,
         "dsr" => dsr::measure(&Cluster::ready().await?, report).await,
         "egress" => egress::measure(&Cluster::ready().await?, report).await,
