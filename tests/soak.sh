@@ -18,6 +18,7 @@ PARTS=(
   'providers      STOPS (300) stops of one of two cloud providers'
   'faults         FAULTS (300) faults on a segment alone'
   'limits         memory with 200 Services at every limit'
+  'preferred      a preferred node takes its address back after a minute'
   'kills          KILLS (200) rounds of kill -9 on the cluster'
   'cuts           CUTS (100) pulled cables on the cluster, with each of two hello intervals'
   'control-plane  all tests with three control planes, also those that count moves'
@@ -125,6 +126,11 @@ run() {
       "$BED" build
       build static
       SERVICES_AT_LIMITS=200 run_tests netns --nocapture l2_failover::limits
+      ;;
+    preferred)
+      "$BED" build
+      build static
+      run_tests netns l2_failover::preferred_nodes
       ;;
     kills | cuts)
       build tools
