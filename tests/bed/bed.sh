@@ -17,6 +17,7 @@
 #   env                       what a COMMAND finds in its environment, as shell assignments
 #   exec HOST COMMAND...      run COMMAND inside a node (in all its namespaces) or on a host (in its network)
 #   cut HOST | mend HOST      pull out, and plug in again, its network cable
+#   racks up|down             move n3 into a second subnet, and add a DMZ (racks.sh); undo that
 #   load TAR...               give images (docker-archive) to all nodes
 #   kill NODE PROGRAM [SIG]   signal a program in the pods of a node; KILL if not said otherwise
 #   apiserver stop|start [N]  end the API server, of n1 if not said otherwise; bring it back
@@ -37,7 +38,7 @@
 set -euo pipefail
 
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-for part in common ../../tools/packages need progress build compile image network nodes flannel cilium cluster control-planes commands; do
+for part in common ../../tools/packages need progress build compile image network nodes flannel cilium cluster control-planes commands racks; do
   # shellcheck source=/dev/null
   . "$HERE/$part.sh"
 done
@@ -163,6 +164,13 @@ main() {
     exec) (($# >= 2)) || usage; exec_on "$@" ;;
     cut) takes $# 1; cable "$1" down ;;
     mend) takes $# 1; cable "$1" up ;;
+    racks)
+      case ${1:-} in
+        up) racks_up ;;
+        down) racks_down ;;
+        *) usage ;;
+      esac
+      ;;
     load) (($# >= 1)) || usage; load "$@" ;;
     kill) (($# >= 2)) || usage; kill_in "$@" ;;
     apiserver)

@@ -10,5 +10,6 @@ mod documentation;
 mod examples;
 mod failover;
 mod planned_moves;
+mod racks_and_dmz;
 mod upgrade;
 mod upstream_manifests;

@@ -25,8 +25,12 @@ use types::annotations::LOADBALANCER_IPS;
 
 const IMAGE: &str = "docker.io/library/busybox:bed";
 /// What the examples have, and what the test cluster has instead.
-const CHANGES: [(&str, &str); 3] =
-    [("192.168.0.", "198.18.0."), ("fd00:1::", "fd98:18::"), ("busybox:1.37", IMAGE)];
+const CHANGES: [(&str, &str); 4] = [
+    ("192.168.0.", "198.18.0."),
+    ("192.168.1.", "198.18.1."),
+    ("fd00:1::", "fd98:18::"),
+    ("busybox:1.37", IMAGE),
+];
 
 /// An example that is applied. Dropping it deletes its namespace, and then restores the pools.
 struct Example {
@@ -82,7 +86,7 @@ impl Example {
     }
 }
 
-fn adapted(path: &Path) -> Result<String> {
+pub(super) fn adapted(path: &Path) -> Result<String> {
     let text = fs::read_to_string(path)?;
     Ok(CHANGES.iter().fold(text, |text, (from, to)| text.replace(from, to)))
 }
