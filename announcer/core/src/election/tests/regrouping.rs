@@ -46,7 +46,9 @@ fn address_stays_on_an_owner_that_is_a_candidate_of_the_pool() {
 fn owner_that_is_no_candidate_of_the_pool_hands_the_address_over() {
     let (mut network, owner) = three_nodes_with_owner();
     let other = (owner + 1) % 3;
-    let nodes = EligibleNodes::Only([(NodeName(format!("n{other}")), NodeHealth::HEALTHY)].into());
+    let nodes = EligibleNodes::Only(Arc::new(
+        [(NodeName(format!("n{other}")), NodeHealth::HEALTHY)].into(),
+    ));
     see_pool(&mut network, other, nodes.clone());
     network.run(SECOND);
     see_pool(&mut network, owner, nodes);
