@@ -1,7 +1,7 @@
 //! Keeps the VLAN interfaces and the gateway routing of pools in the kernel ([`announcer_core::pool_networks`]).
 //!
 //! The thread starts with the first such pool, or if a previous process has left something. Nothing is removed when the process
-//! ends: the kernel goes on serving the VIPs until the next one is there.
+//! ends: the kernel goes on serving the VIPs until the next one is there. If none comes, the nftables tables stop marking packets.
 
 mod gateways;
 mod socket;
@@ -40,7 +40,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
                 if plan.incomplete { None } else { Some(plan.networks.clone()) }
             },
         );
-    let (problems_tx, problems_rx) = watch::channel(NetworkProblems::new());
+    let (problems_tx, problems_rx) = watch::channel(NetworkProblems::default());
     let reports = context.report_changes(problems_rx, problems_event);
     daemon.spawn("pool network reports", reports);
     let instance = context.config.hello.sender.instance.clone();
@@ -72,11 +72,14 @@ async fn run(
         if let Some(plan) = plan {
             match networks.sync(&plan) {
                 Ok(problems) => {
-                    errors.extend(problems.values().cloned());
+                    errors.extend(problems.messages.values().cloned());
                     send_if_changed(&problems_tx, problems);
                 }
                 Err(error) => errors.push(error.to_string()),
             }
+        }
+        if let Err(error) = networks.gateways.renew() {
+            errors.push(format!("cannot renew the nftables table: {error}"));
         }
         let needs_checks = !networks.is_empty() || !errors.is_empty();
         for error in logged.update(errors) {
@@ -127,7 +130,7 @@ impl PoolNetworks {
         let vlan_problems = self.vlans.create_wanted(&socket, plan);
         let mut problems = self.gateways.sync(&socket, plan)?;
         self.vlans.delete_unwanted(&socket, plan)?;
-        problems.extend(vlan_problems);
+        problems.messages.extend(vlan_problems);
         Ok(problems)
     }
 }

@@ -97,6 +97,17 @@ async fn await_kernel(segment: &BareSegment, what: &str, expected: &[&str]) -> R
     .await
 }
 
+/// After an uninstall, no rule may go on changing marks.
+fn assert_rules_expire(ruleset: &str) {
+    let ours = ruleset.split("table ").filter(|table| table.contains("kube-vip.gateway"));
+    let tables: Vec<_> = ours.collect();
+    assert_eq!(tables.len(), 2, "{ruleset}");
+    for table in tables {
+        assert!(table.contains("expires"), "{table}");
+        assert_eq!(table.matches("mark set").count(), table.matches("@active").count(), "{table}");
+    }
+}
+
 #[tokio::test]
 async fn return_traffic_leaves_by_the_gateway_until_the_pool_is_removed() -> Result<()> {
     let (mut segment, _server) = second_network().await?;
@@ -117,6 +128,7 @@ async fn return_traffic_leaves_by_the_gateway_until_the_pool_is_removed() -> Res
     service.delete().await?;
     segment.announcer("n1")?.signal("TERM").await?;
     segment.announcer("n1")?.ended(LATER).await?;
+    assert_rules_expire(&shell(&segment, "n1", "nft list ruleset").await?);
     segment.api.set_pools(&json!(null)).await?;
     segment.start_announcers(&[])?;
     let other = segment.expose("other", &[tests::e2e_hosts::ipv4(100)], segment.nodes()).await?;

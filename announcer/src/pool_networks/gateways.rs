@@ -3,13 +3,17 @@
 use crate::pool_networks::socket::RouteSocket;
 use crate::pool_networks::tables::GatewayTables;
 use announcer_core::model::interface::InterfaceName;
-use announcer_core::pool_networks::messages::{Link, Request, decode_route, decode_rule};
+use announcer_core::pool_networks::messages::{
+    Link, Request, decode_foreign_gateway, decode_route, decode_rule,
+};
 use announcer_core::pool_networks::plan::{GatewayNetwork, NetworkPlan, NetworkProblems};
 use announcer_core::pool_networks::routing::{
     KernelRouting, MAX_NETWORKS, Numbering, RP_FILTER_LOOSE, Route, RoutingRule,
 };
+use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::net::IpAddr;
 use types::address::Family;
 
 /// The networks with a gateway of this instance.
@@ -63,18 +67,23 @@ impl Gateways {
         socket: &RouteSocket,
         plan: &NetworkPlan,
     ) -> io::Result<NetworkProblems> {
-        let mut problems = NetworkProblems::new();
+        let mut problems = NetworkProblems::default();
         if self.is_empty() && plan.gateways.is_empty() {
             return Ok(problems);
         }
         let kernel = read_routing(socket)?;
         self.networks = self.numbering.assign(plan.gateways.keys(), &self.networks, &kernel);
-        for network in plan.gateways.keys() {
+        for (network, prefixes) in &plan.gateways {
             if let Err(cause) = self.install(socket, &kernel, network, plan) {
                 let interface = network.interface.clone();
                 let message =
                     format!("cannot route return traffic to the gateway on {interface}: {cause}");
-                problems.insert(interface, message);
+                problems.messages.insert(interface, message);
+                // The installation may have succeeded for one family.
+                problems.unrouted.extend(self.unrouted(network, prefixes, &read_routing(socket)?));
+            }
+            if plan.has_egress {
+                problems.unused_gateways.extend(unused_gateways(socket, network)?);
             }
         }
         if plan.knows_all_pools {
@@ -92,6 +101,36 @@ impl Gateways {
         Ok(problems)
     }
 
+    pub(super) fn renew(&mut self) -> io::Result<()> {
+        self.tables.renew()
+    }
+
+    fn number_of(&self, network: &GatewayNetwork) -> Option<u32> {
+        self.networks.iter().find(|(_, other)| *other == network).map(|(number, _)| *number)
+    }
+
+    /// Returns those of `prefixes` whose answers do not reach the gateway of their family.
+    fn unrouted(
+        &self,
+        network: &GatewayNetwork,
+        prefixes: &[IpNet],
+        kernel: &KernelRouting,
+    ) -> Vec<IpNet> {
+        let mut unrouted: Vec<IpNet> = Vec::new();
+        for gateway in network.gateways.iter().map(IpNet::addr) {
+            let family = Family::of(gateway);
+            let works = self.number_of(network).is_some_and(|number| {
+                self.tables.is_installed(number, family)
+                    && self.numbering.is_routed(number, gateway, kernel)
+            });
+            if !works {
+                unrouted
+                    .extend(prefixes.iter().filter(|prefix| Family::of(prefix.addr()) == family));
+            }
+        }
+        unrouted
+    }
+
     /// Installs what is missing for `network`. The error says what to do.
     fn install(
         &mut self,
@@ -100,7 +139,7 @@ impl Gateways {
         network: &GatewayNetwork,
         plan: &NetworkPlan,
     ) -> Result<(), String> {
-        let Some((&number, _)) = self.networks.iter().find(|(_, other)| *other == network) else {
+        let Some(number) = self.number_of(network) else {
             return Err(format!(
                 "a node can have {MAX_NETWORKS} networks with a gateway; use the field nodes to spread the pools over other nodes"
             ));
@@ -208,7 +247,7 @@ impl Gateways {
                 continue;
             }
             // Another instance, or a network of the previous process, may still need it.
-            let rules = socket.list(&Request::list_rules(), decode_rule)?;
+            let rules = read_routing(socket)?.rules;
             if ipv4_interfaces(&rules).any(|other| *other == name) {
                 continue;
             }
@@ -230,8 +269,24 @@ fn ipv4_interfaces(rules: &[RoutingRule]) -> impl Iterator<Item = &InterfaceName
     ipv4.filter_map(|rule| rule.interface.as_ref())
 }
 
+fn unused_gateways(socket: &RouteSocket, network: &GatewayNetwork) -> io::Result<Vec<IpAddr>> {
+    let mut unused = Vec::new();
+    let Some(link) = socket.link(&network.interface)? else { return Ok(unused) };
+    for gateway in network.gateways.iter().map(IpNet::addr) {
+        let request = Request::list_interface_routes(Family::of(gateway), link.index);
+        if !socket.list(&request, decode_foreign_gateway)?.contains(&gateway) {
+            unused.push(gateway);
+        }
+    }
+    Ok(unused)
+}
+
 fn read_routing(socket: &RouteSocket) -> io::Result<KernelRouting> {
-    let rules = socket.list(&Request::list_rules(), decode_rule)?;
+    let rules = match socket.list(&Request::list_rules(), decode_rule) {
+        // The kernel has no policy routing. That is reported when it refuses a rule.
+        Err(error) if error.raw_os_error() == Some(libc::EOPNOTSUPP) => Vec::new(),
+        result => result?,
+    };
     let mut routes = Vec::new();
     for rule in rules.iter().filter(|rule| rule.interface.is_none()) {
         let listed = socket.list(&Request::list_routes(rule.family, rule.table), decode_route)?;

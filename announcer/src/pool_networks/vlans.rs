@@ -4,8 +4,8 @@ use crate::pool_networks::socket::RouteSocket;
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::vlan::Vlan;
 use announcer_core::pool_networks::messages::{Request, decode_configured_address, decode_link};
-use announcer_core::pool_networks::plan::{NetworkPlan, NetworkProblems, VlanSource};
-use std::collections::BTreeSet;
+use announcer_core::pool_networks::plan::{NetworkPlan, VlanSource};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use types::hash::hash64;
 
@@ -58,8 +58,8 @@ impl Vlans {
         &mut self,
         socket: &RouteSocket,
         plan: &NetworkPlan,
-    ) -> NetworkProblems {
-        let mut problems = NetworkProblems::new();
+    ) -> BTreeMap<InterfaceName, String> {
+        let mut problems = BTreeMap::new();
         for (vlan, source) in &plan.vlans {
             self.known.insert(vlan.name());
             if let Err(error) = self.create(socket, vlan, *source) {

@@ -61,21 +61,21 @@ fn vlan_outlives_a_restart_and_goes_with_its_pool() {
     let network =
         GatewayNetwork { interface, gateways: ["203.0.113.1/24".parse().unwrap()].into() };
     plan.gateways.insert(network, vec!["203.0.113.96/28".parse().unwrap()]);
-    assert_eq!(start_with(&segment, "svc", &plan), NetworkProblems::new());
+    assert_eq!(start_with(&segment, "svc", &plan), NetworkProblems::default());
     let index = segment.node.index("eth0.200");
 
     // A restart, a process that does not know the pools, and another instance.
-    assert_eq!(start_with(&segment, "svc", &plan), NetworkProblems::new());
+    assert_eq!(start_with(&segment, "svc", &plan), NetworkProblems::default());
     start_with(&segment, "svc", &NetworkPlan::default());
     start_with(&segment, "edge", &plan_with(&[]));
     assert_eq!(segment.node.index("eth0.200"), index);
     assert_answers_by_gateway(&segment);
 
     segment.node.ip("link delete eth0.200");
-    assert_eq!(start_with(&segment, "svc", &plan), NetworkProblems::new());
+    assert_eq!(start_with(&segment, "svc", &plan), NetworkProblems::default());
     assert_answers_by_gateway(&segment);
 
-    let problems = start_with(&segment, "svc", &plan_with(&["eth0.400"]));
+    let problems = start_with(&segment, "svc", &plan_with(&["eth0.400"])).messages;
     assert!(problems.values().any(|problem| problem.contains("another name")), "{problems:?}");
     assert_eq!(vlan_names(&segment), ["eth0.200", "eth0.300", "storage"], "it still has a VIP");
     segment.node.ip("address delete 203.0.113.100/32 dev eth0.200");

@@ -18,6 +18,7 @@ use announcer_core::model::subnets::{KnownSubnets, NodeSubnets};
 use announcer_core::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
 use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
+use announcer_core::pool_networks::plan::NetworkProblems;
 use anyhow::{Context, Result, bail, ensure};
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
@@ -66,6 +67,7 @@ enum Fact {
     Router(BTreeMap<String, super::port_mapping::Answer>),
     Leased(BTreeMap<String, Answer>),
     Cloud(BTreeMap<Vip, String>),
+    UnusedGateways(BTreeSet<IpAddr>),
     Gateways(BTreeMap<InterfaceName, BTreeSet<IpAddr>>),
     Passwords(BTreeMap<String, Option<String>>),
     Shutdown(bool),
@@ -349,6 +351,7 @@ impl<'a> Given<'a> {
             Fact::Probed(results) => Event::Ownership(OwnershipEvent::AddressesProbed(results)),
             Fact::Conflict(vip) => Event::Ownership(OwnershipEvent::AddressConflictConfirmed(vip)),
             Fact::Pools(data) => Event::Cluster(ClusterEvent::PoolsChanged(data)),
+            Fact::UnusedGateways(gateways) => gateways_unused(gateways),
             Fact::Cloud(states) => {
                 let assignments =
                     states.into_iter().map(|(vip, state)| (vip, assignment(state))).collect();
@@ -509,6 +512,11 @@ fn unknown(written: &Value, read: &Value) -> Option<String> {
         }
         _ => (written != read).then(|| written.to_string()),
     }
+}
+
+fn gateways_unused(unused_gateways: BTreeSet<IpAddr>) -> Event {
+    let problems = NetworkProblems { unused_gateways, ..NetworkProblems::default() };
+    Event::Feature(FeatureEvent::PoolNetworks(problems))
 }
 
 fn passwords_read(texts: BTreeMap<String, Option<String>>) -> Event {

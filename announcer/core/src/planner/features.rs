@@ -290,6 +290,7 @@ impl Features {
         plan.port_mappings = Arc::clone(&services.features.port_mappings);
         plan.dsr = Arc::clone(&services.features.dsr);
         plan.egress = egress::planning::complete(&services.features.egress, state);
+        plan.networks.has_egress = !plan.egress.addresses.is_empty();
         let advertised = services.features.routes.with_control_plane(routed, config);
         (plan.routes, plan.draining_routes) = (advertised.routes, advertised.draining);
         services.features.routes.add_to_named_peers(&mut plan.named_peers);
@@ -305,7 +306,10 @@ impl Features {
 
     /// Takes this node out of the candidates for VIP groups of `plan` that it cannot serve.
     pub(super) fn restrict_vip_groups(&self, plan: &mut Plan) {
-        plan.vip_groups.values_mut().for_each(|groups| self.cloud.give_up_refused(groups));
+        for groups in plan.vip_groups.values_mut() {
+            self.cloud.give_up_refused(groups);
+            pool_networks::planning::give_up_unrouted(groups, &self.network_problems);
+        }
     }
 
     /// Adds the DHCP leases to `plan`. They are held by the owners of `groups`, which it completes.

@@ -231,6 +231,14 @@ impl Request {
         Self::new(RTM_GETROUTE, NLM_F_DUMP, header, attributes)
     }
 
+    /// `ip route show table all dev <interface>`
+    #[must_use]
+    pub fn list_interface_routes(family: Family, index: u32) -> Self {
+        let header = [[family_number(family), 0, 0, 0], [0; 4], [0; 4]].concat();
+        let attributes = Attributes::new().bytes(RTA_OIF, &index.to_ne_bytes());
+        Self::new(RTM_GETROUTE, NLM_F_DUMP, header, attributes)
+    }
+
     /// `ip route replace`
     #[must_use]
     pub fn replace_route(route: &Route) -> Self {
@@ -374,6 +382,15 @@ pub fn decode_route(body: &[u8]) -> Option<Route> {
         interface_index: u32_attribute(attributes, RTA_OIF)?,
         metric: u32_attribute(attributes, RTA_PRIORITY)?,
     })
+}
+
+/// Returns the gateway of the route in `body`, unless this program makes such routes.
+#[must_use]
+pub fn decode_foreign_gateway(body: &[u8]) -> Option<IpAddr> {
+    if decode_route(body).is_some() {
+        return None;
+    }
+    ip_attribute(body.get(12..)?, RTA_GATEWAY)
 }
 
 fn u32_at(octets: &[u8], offset: usize) -> Option<u32> {

@@ -4,10 +4,19 @@ use crate::model::interface::InterfaceName;
 use crate::model::vlan::Vlan;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use types::address::Family;
 
-/// What the kernel has refused and what to do about it, by interface.
-pub type NetworkProblems = BTreeMap<InterfaceName, String>;
+/// What does not work on this node.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct NetworkProblems {
+    /// What the kernel has refused and what to do about it, by interface.
+    pub messages: BTreeMap<InterfaceName, String>,
+    /// Addresses of pools whose return traffic does not reach the gateway because of that.
+    pub unrouted: Vec<IpNet>,
+    /// Gateways that no route of the node uses, apart from ours. Only with [`NetworkPlan::has_egress`].
+    pub unused_gateways: BTreeSet<IpAddr>,
+}
 
 /// The networks of all pools that this node is a candidate for.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -18,6 +27,8 @@ pub struct NetworkPlan {
     pub gateways: BTreeMap<GatewayNetwork, Vec<IpNet>>,
     /// The interfaces of these on which the node has no IPv4 address of its own.
     pub without_ipv4: BTreeSet<InterfaceName>,
+    /// Some Service has egress, which needs routes of the node.
+    pub has_egress: bool,
     /// All pools are known. Otherwise, what a previous process has left may belong to a pool that still exists.
     pub knows_all_pools: bool,
 }

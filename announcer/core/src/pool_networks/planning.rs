@@ -9,9 +9,13 @@ use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::pools::AnnouncedPool;
 use crate::model::problems::ServiceWarning;
 use crate::model::state::State;
+use crate::model::vip_groups::{EligibleNodes, VipGroups};
 use crate::model::vlan::{Vlan, vlan_interface_name};
 use crate::pool_networks::plan::{GatewayNetwork, NetworkPlan, NetworkProblems, VlanSource};
-use types::address::Family;
+use ipnet::IpNet;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use types::address::{Family, Vip};
 
 /// Returns the VLANs and gateways that this node should have.
 pub(crate) fn plan(state: &State, config: &Config) -> NetworkPlan {
@@ -68,6 +72,24 @@ fn has_own_ipv4(interface: &InterfaceName, state: &State) -> bool {
     state.network.subnets(interface).any(|subnet| subnet.addr().is_ipv4())
 }
 
+/// Leaves those of `groups` to other nodes for which this one cannot send any answer to the gateway. One working address is enough
+/// to keep a group: IPv6 may be disabled on all nodes, and a new IPv6 Service must not end the others.
+pub(crate) fn give_up_unrouted(groups: &mut Arc<VipGroups>, problems: &NetworkProblems) {
+    if problems.unrouted.is_empty() {
+        return;
+    }
+    for group in Arc::make_mut(groups).values_mut() {
+        let is_unusable = group.vips.iter().all(|vip| is_unrouted(*vip, problems));
+        if is_unusable && !group.services.is_empty() && !group.vips.is_empty() {
+            Arc::make_mut(group).nodes = EligibleNodes::Only(BTreeMap::new());
+        }
+    }
+}
+
+fn is_unrouted(vip: Vip, problems: &NetworkProblems) -> bool {
+    problems.unrouted.iter().any(|prefix| prefix.contains(&vip.ip()))
+}
+
 /// Returns the warnings about a Service on a VLAN or behind the gateway of a pool.
 pub(crate) fn contribution(
     eligible: &EligibleService<'_>,
@@ -94,10 +116,16 @@ pub(crate) fn contribution(
         Some((interface, id)) if state.ownership.owned_group(interface, *id).is_some() => {
             warnings.extend(kernel_warning(problems, interface, config));
             warnings.extend(connections_warning(eligible, interface, state, config));
-            warnings.extend(egress_warning(eligible, interface, state));
+            warnings.extend(egress_warning(eligible, interface, problems));
+            if pool.is_none() {
+                warnings.extend(other_pool_warning(eligible, interface, state, config));
+            }
+        }
+        Some((interface, _)) if eligible.vips().any(|vip| is_unrouted(vip, problems)) => {
+            warnings.extend(kernel_warning(problems, interface, config));
         }
         // A node that cannot create the VLAN never becomes the owner, and no other node knows why.
-        None if !problems.is_empty() => {
+        None if !problems.messages.is_empty() => {
             if let Some(interface) = missing_interface(eligible, state, config) {
                 warnings.extend(kernel_warning(problems, &interface, config));
             }
@@ -124,7 +152,7 @@ fn kernel_warning(
     interface: &InterfaceName,
     config: &Config,
 ) -> Option<ServiceWarning> {
-    let problem = problems.get(interface)?;
+    let problem = problems.messages.get(interface)?;
     Some(warning("NetworkSetupFailed", format!("node {} {problem}", config.node)))
 }
 
@@ -147,17 +175,40 @@ fn connections_warning(
     Some(warning("ConnectionsNotKept", message))
 }
 
+/// `serviceVLAN` may name the VLAN of a pool, but its gateway serves only the addresses of that pool.
+fn other_pool_warning(
+    eligible: &EligibleService<'_>,
+    interface: &InterfaceName,
+    state: &State,
+    config: &Config,
+) -> Option<ServiceWarning> {
+    let is_on_link =
+        |vip: &Vip| state.network.subnets(interface).any(|subnet| subnet.contains(&vip.ip()));
+    let vip = eligible.vips().find(|vip| !is_on_link(vip))?;
+    if plan(state, config).gateways.keys().all(|network| network.interface != *interface) {
+        return None;
+    }
+    let message = format!(
+        "answers from {vip} do not go to the gateway on {interface}, which is only for the addresses of its pool: use an address \
+         of that pool"
+    );
+    Some(warning("GatewayNotUsed", message))
+}
+
 /// Egress translates the source after routing, and only the answers to clients are routed to the gateway.
 fn egress_warning(
     eligible: &EligibleService<'_>,
     interface: &InterfaceName,
-    state: &State,
+    problems: &NetworkProblems,
 ) -> Option<ServiceWarning> {
-    if !eligible.service.wants_egress() || state.network.default_interface() == Some(interface) {
+    if !eligible.service.wants_egress() {
         return None;
     }
     let pool = eligible.announcement().pool_with_interface()?;
-    let gateway = pool.announcement.gateways.first()?.addr();
+    let gateway = pool.announcement.gateways.iter().map(IpNet::addr).find(|gateway| {
+        problems.unused_gateways.contains(gateway)
+            && eligible.vips().any(|vip| vip.family() == Family::of(*gateway))
+    })?;
     let message = format!(
         "egress follows the routes of the node, not the gateway of pool {}: the nodes of the pods need an address on {interface}, \
          and a route to each destination via {gateway}",

@@ -186,6 +186,15 @@ impl Numbering {
         rules
     }
 
+    /// Returns whether the kernel sends packets with the mark of `number` to `gateway`.
+    #[must_use]
+    pub fn is_routed(self, number: u32, gateway: IpAddr, kernel: &KernelRouting) -> bool {
+        // It has only the routes of tables that a rule leads to.
+        let table = self.table(number);
+        let target = RouteTarget::DefaultVia(gateway);
+        kernel.routes.iter().any(|route| route.table == table && route.target == target)
+    }
+
     /// Gives each of the `wanted` networks a number, as far as there are any. Open connections have the mark, so a network keeps
     /// its `current` number, or that which it had in the previous process.
     pub fn assign<'a>(
@@ -226,11 +235,7 @@ impl Numbering {
         if rules.iter().all(|rule| rule.interface.as_ref() != Some(&network.interface)) {
             return Fit::OfFormerNetwork;
         }
-        let table = self.table(number);
-        let has_route = |gateway: &IpNet| {
-            let target = RouteTarget::DefaultVia(gateway.addr());
-            kernel.routes.iter().any(|route| route.table == table && route.target == target)
-        };
+        let has_route = |gateway: &IpNet| self.is_routed(number, gateway.addr(), kernel);
         if network.gateways.iter().all(has_route) { Fit::SameGateway } else { Fit::SameInterface }
     }
 }

@@ -56,7 +56,10 @@ impl ServiceVlans {
         }
         let may_choose = match &cluster.tenant_rules {
             TenantRules::Off => true,
-            TenantRules::WithPools(pools) => pools.options.allows(namespace, Feature::Interface),
+            TenantRules::WithPools(pools) => {
+                pools.options.allows(namespace, Feature::Interface)
+                    || pools.options.interface(namespace) == Some(vlan.name().0.as_str())
+            }
             TenantRules::Unreadable(_) | TenantRules::WithoutPools => false,
         };
         if !may_choose {

@@ -3,6 +3,7 @@
 //! ```text
 //!   table ip kube-vip.gateway.a-svc/1 {                     # the number of the network; marks are always masked
 //!     set pools { type ipv4_addr; flags interval; }
+//!     set active { type ipv4_addr; flags timeout; }         # 0.0.0.0; each rule also needs: ip daddr & 0.0.0.0 @active
 //!     chain requests { type filter hook prerouting priority -155;
 //!       iifname "eth1" ip daddr @pools ct direction original ct mark set 0x1010
 //!       iifname "eth1" meta mark set 0x1010
@@ -30,9 +31,16 @@ use crate::wire::nftables::uapi::{
 use crate::wire::nftables::{Batch, ElementLifetime, KeyType, Set, TableName};
 use ipnet::IpNet;
 use rangemap::RangeInclusiveSet;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::RangeInclusive;
+use std::time::Duration;
 use types::address::Family;
 use types::pools::number_from_address;
+
+/// The set whose only element keeps the table in effect. Rules cannot expire, and without marks the routing rules match nothing.
+pub const ACTIVE_SET: &str = "active";
+/// Lifetime of that element. It has to outlast a restart.
+pub const TABLE_LIFETIME: Duration = Duration::from_secs(90);
 
 /// After conntrack, and before kube-proxy translates the destination.
 const REQUESTS_PRIORITY: i32 = -155;
@@ -57,10 +65,18 @@ pub fn install_batches(
     let key = KeyType::address(family);
     let pools = Set { name: "pools", id: 1, key, lifetime: ElementLifetime::Permanent };
     let arrives = || Rule::new().iifname(&interface.0);
-    let set_mark = |rule: Rule| rule.set_bits(META_MARK, mask, value);
-    let clear_mark =
-        |rule: Rule| rule.has_bits(META_MARK, mask, value).set_bits(META_MARK, mask, 0);
+    let active = Set::expiring(ACTIVE_SET, 2, key);
+    let any_address = match family {
+        Family::V4 => daddr(family).and(&[0; 4]),
+        Family::V6 => daddr(family).and(&[0; 16]),
+    };
+    let while_active = |rule: Rule| rule.in_set(any_address, &active);
+    let set_mark = |rule: Rule| while_active(rule).set_bits(META_MARK, mask, value);
+    let clear_mark = |rule: Rule| {
+        while_active(rule.has_bits(META_MARK, mask, value)).set_bits(META_MARK, mask, 0)
+    };
     let request = arrives().in_set(daddr(family), &pools).eq(CT_DIRECTION, [IP_CT_DIR_ORIGINAL]);
+    let mark_connection = while_active(request).set_bits(CT_MARK, mask, value);
     let answer = Rule::new().eq(CT_DIRECTION, [IP_CT_DIR_REPLY]).has_bits(CT_MARK, mask, value);
     // The reset for a segment of a connection that this node does not know belongs to no connection.
     let reset = Rule::new().ct_state(NF_CT_STATE_INVALID_BIT).in_set(saddr(family), &pools);
@@ -69,9 +85,10 @@ pub fn install_batches(
     let chains = empty()
         .replace_table()
         .add_interval_set(&pools)
+        .add_set(&active, None)
         .add_base_chain("requests", "filter", NF_INET_PRE_ROUTING, REQUESTS_PRIORITY)
         // All that arrives has the mark while a firewall tests its reverse path, also untracked neighbor advertisements.
-        .add_rules("requests", [request.set_bits(CT_MARK, mask, value), set_mark(arrives())])
+        .add_rules("requests", [mark_connection, set_mark(arrives())])
         .add_base_chain("answers", "filter", NF_INET_PRE_ROUTING, ANSWERS_PRIORITY)
         .add_rules("answers", [clear_mark(arrives()), set_mark(answer.clone())])
         .add_base_chain("local_answers", "route", NF_INET_LOCAL_OUT, LOCAL_ANSWERS_PRIORITY)
@@ -84,7 +101,18 @@ pub fn install_batches(
     for chunk in joined_ranges(family, prefixes).chunks(MAX_RANGES_PER_BATCH) {
         batches.push(empty().add_intervals(&pools, chunk));
     }
+    batches.push(renewal_batch(name, family));
     batches
+}
+
+/// Puts the table into effect for [`TABLE_LIFETIME`], also if it has expired.
+#[must_use]
+pub fn renewal_batch(name: &TableName, family: Family) -> Batch {
+    let element = match family {
+        Family::V4 => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+        Family::V6 => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
+    };
+    Batch::new(family, name.table()).renew_addresses(ACTIVE_SET, &[element], TABLE_LIFETIME)
 }
 
 /// Returns the `prefixes` of `family` as ranges that do not touch each other.

@@ -1,13 +1,18 @@
+use crate::model::hello::{GroupId, GroupName};
 use crate::model::interface::InterfaceName;
+use crate::model::vip_groups::{EligibleNodes, VipGroup, VipGroups};
 use crate::pool_networks::messages::{Request, decode_route, decode_rule};
 use crate::pool_networks::options::{parse_mark_mask, parse_vlans};
-use crate::pool_networks::plan::GatewayNetwork;
+use crate::pool_networks::plan::{GatewayNetwork, NetworkProblems};
+use crate::pool_networks::planning::give_up_unrouted;
 use crate::pool_networks::routing::{KernelRouting, Numbering};
 use crate::pool_networks::table::joined_ranges;
 use crate::wire::netlink::NLMSGHDR_LENGTH;
 use ipnet::IpNet;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use types::address::Family;
+use types::kubernetes::{Role, ServiceKey};
 
 const INDEX: u32 = 3;
 
@@ -106,6 +111,30 @@ fn rules_and_routes_are_decoded_as_they_were_encoded() {
         let message = Request::replace_route(&route).encode(1);
         assert_eq!(decode_route(&message[NLMSGHDR_LENGTH..]), Some(route));
     }
+}
+
+#[test]
+fn node_gives_up_only_groups_without_any_return_route() {
+    let unrouted = vec!["2001:db8::100/124".parse().unwrap()];
+    let problems = NetworkProblems { unrouted, ..NetworkProblems::default() };
+    let nodes_for = |vips: &str| {
+        let group = VipGroup {
+            name: GroupName("dmz".to_owned()),
+            vips: vips.split(',').map(|vip| vip.parse().unwrap()).collect(),
+            nodes: EligibleNodes::All,
+            preferred_nodes: BTreeSet::new(),
+            services: BTreeSet::from([ServiceKey::new("shop", "web")]),
+            role: Role::Services,
+            routed: false,
+        };
+        let id = GroupId::from(&group.name);
+        let mut groups = Arc::new(VipGroups::from([(id, Arc::new(group))]));
+        give_up_unrouted(&mut groups, &problems);
+        groups[&id].nodes.clone()
+    };
+    assert_eq!(nodes_for("2001:db8::101"), EligibleNodes::Only(BTreeMap::new()));
+    assert_eq!(nodes_for("2001:db8::101,203.0.113.100"), EligibleNodes::All);
+    assert_eq!(nodes_for("2001:db8::201"), EligibleNodes::All);
 }
 
 #[test]

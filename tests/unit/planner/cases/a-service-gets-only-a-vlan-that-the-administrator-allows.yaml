@@ -45,3 +45,9 @@ steps:
     plan:
       vips: {eth0: {default: []}, eth0.200: {default@eth0.200: [192.0.2.11]}}
       warnings: {}
+  - given:
+      - {pools: {pool-dmz: "{addresses: 203.0.113.96/28, interface: eth0, vlan: 200, gateway: 203.0.113.1/24}"}}
+      - {address: {link: eth0.200, address: 203.0.113.11/24, ours: false}}
+      - {owned: {eth0.200: {default@eth0.200: [192.0.2.11]}}}
+    plan:
+      warnings: {shop/web: {reason: GatewayNotUsed, mentions: eth0.200}}

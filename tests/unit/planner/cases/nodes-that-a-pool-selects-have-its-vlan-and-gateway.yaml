@@ -33,6 +33,10 @@ steps:
         spec: {type: LoadBalancer, ports: [{port: 80}]}
       - {owned: {eth1.200: {203.0.113.100: [203.0.113.100]}}}
     plan:
+      warnings: {}
+  - given:
+      - {unusedGateways: [203.0.113.1]}
+    plan:
       warnings: {shop/web: {reason: EgressNeedsRoute, mentions: via 203.0.113.1}}
   - given:
       - {pools: null}
