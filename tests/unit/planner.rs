@@ -44,6 +44,7 @@
 //! | `subnets: {nodes: {n1: 192.0.2.0/24}, expired: []}` | subnets that nodes have published for their `eth0`, and those that nobody renews |
 //! | `conflict: 192.0.2.10` | another host keeps answering for this address |
 //! | `probed: {192.0.2.10: true}` | whether a host answers for addresses that no node announces |
+//! | `unusedGateways: [203.0.113.1]` | gateways of pools that no route of the node uses |
 //! | `pools: {cidr-shop: 192.0.2.8/29}` | the ConfigMap with pools and peers; `null`: it does not exist |
 //! | `gateways: {eth0: [192.0.2.1]}` | gateways of the default routes |
 //! | `passwords: {tor: secret}` | password files of BGP peers; `null`: missing |

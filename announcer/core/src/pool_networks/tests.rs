@@ -122,7 +122,7 @@ fn node_gives_up_only_groups_without_any_return_route() {
             name: GroupName("dmz".to_owned()),
             vips: vips.split(',').map(|vip| vip.parse().unwrap()).collect(),
             nodes: EligibleNodes::All,
-            preferred_nodes: BTreeSet::new(),
+            preferred_nodes: Arc::default(),
             services: BTreeSet::from([ServiceKey::new("shop", "web")]),
             role: Role::Services,
             routed: false,
