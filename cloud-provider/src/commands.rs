@@ -3,10 +3,12 @@
 //! ```text
 //!   pools   cluster --> Snapshot --> Report --> tables or JSON
 //!   check   files, cluster --> Snapshot --> findings --> text or JSON
+//!   import  files or cluster --> objects of MetalLB --> ConfigMap, warnings
 //! ```
 
 pub mod check;
 pub mod help;
+pub mod import;
 pub mod pools;
 mod reservations;
 
@@ -19,7 +21,7 @@ use std::process::ExitCode;
 use types::settings::{ParsedSettings, Setting, unknown_variables};
 
 /// All commands. Each has a page in [`help`].
-const COMMANDS: [&Command; 2] = [&pools::COMMAND, &check::COMMAND];
+const COMMANDS: [&Command; 3] = [&pools::COMMAND, &check::COMMAND, &import::COMMAND];
 
 /// Runs the command that the first argument names. Returns `None` if it names none.
 pub async fn run_command(
@@ -40,6 +42,8 @@ pub async fn run_command(
 pub struct Command {
     /// Name on the command line.
     pub name: &'static str,
+    /// A word that has to follow the name.
+    pub operand: Option<&'static str>,
     /// The flags that only this command has.
     pub settings: &'static [Setting],
     /// Runs it with its arguments and the environment, and returns the exit status.
@@ -74,7 +78,13 @@ impl Command {
     ) -> Result<T, UsageError> {
         let settings = self.all_settings();
         let mut parsed_settings = ParsedSettings::parse(&settings, arguments, environment);
-        for argument in std::mem::take(&mut parsed_settings.positional) {
+        let mut words = std::mem::take(&mut parsed_settings.positional).into_iter();
+        if let Some(operand) = self.operand
+            && words.next().as_deref() != Some(operand)
+        {
+            parsed_settings.errors.push(format!("write {operand} after {}", self.name));
+        }
+        for argument in words {
             parsed_settings.errors.push(format!("unknown argument {argument:?}"));
         }
         for name in unknown_variables(SETTINGS, environment, &["KUBEVIP_"]) {

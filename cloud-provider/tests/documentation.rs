@@ -8,7 +8,7 @@
     reason = "tests and what they stand on"
 )]
 
-use cloud_provider::commands::{check, pools};
+use cloud_provider::commands::{check, import, pools};
 use cloud_provider::config::SETTINGS;
 use ipam::check_config_map::Rule;
 use types::settings::{Setting, settings_markdown};
@@ -36,9 +36,10 @@ fn assert_table_in_page(page: &str, name: &str, settings: &[Setting]) {
 #[test]
 fn documentation_lists_every_setting_with_its_default() {
     assert_table_in_page("reference/cloud-provider.md", "cloud provider settings", SETTINGS);
-    // Not in parallel: both tables are on one page.
+    // Not in parallel: these tables are on one page.
     assert_table_in_page("reference/cli.md", "pools flags", pools::COMMAND.settings);
     assert_table_in_page("reference/cli.md", "check flags", check::COMMAND.settings);
+    assert_table_in_page("reference/cli.md", "import flags", import::COMMAND.settings);
 }
 
 #[test]

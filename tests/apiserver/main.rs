@@ -21,6 +21,7 @@ mod duplicate_allocation;
 mod fixture;
 mod gitops;
 mod health;
+mod import_metallb;
 mod labels_and_finalizers;
 mod lease_sync;
 mod lease_sync_node;

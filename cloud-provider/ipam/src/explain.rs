@@ -39,7 +39,8 @@ pub fn explain_choices(
     services.iter().map(|service| explain_choice(&ipam, pools, service)).collect()
 }
 
-fn explain_choice(ipam: &IpamState, pools: &Pools, service: &Service) -> PoolChoice {
+/// Returns what the plan of `ipam` gives `service`.
+pub(crate) fn explain_choice(ipam: &IpamState, pools: &Pools, service: &Service) -> PoolChoice {
     let key = &service.key;
     let nothing = |reason: &str| PoolChoice {
         service: key.clone(),

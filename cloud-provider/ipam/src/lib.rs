@@ -20,6 +20,7 @@ pub mod conflict;
 pub mod explain;
 pub mod fencing;
 pub mod free_addresses;
+pub mod metallb_import;
 mod moves;
 pub mod plan;
 mod pool_choice;

@@ -1,7 +1,7 @@
 //! `kube-vip-cloud-provider check`: validates a ConfigMap with address pools before it is applied.
 
 mod parsed_pools;
-mod service_choices;
+pub(super) mod service_choices;
 
 use crate::commands::Command;
 use crate::commands::pools::read_cluster;
@@ -29,6 +29,7 @@ use types::text::copy_and_paste_fault;
 /// The `check` command.
 pub const COMMAND: Command = Command {
     name: "check",
+    operand: None,
     settings: &[FILENAME, OFFLINE.setting, STRICT.setting, OUTPUT_FLAG.setting],
     run: |arguments, environment| Box::pin(run(arguments, environment)),
 };
@@ -129,7 +130,7 @@ async fn run(arguments: &[String], environment: &[(String, String)]) -> ExitCode
     if result.is_valid(args.strict) { printed } else { ExitCode::FAILURE }
 }
 
-fn read_file(name: &str) -> anyhow::Result<InputFile> {
+pub(super) fn read_file(name: &str) -> anyhow::Result<InputFile> {
     let mut bytes = Vec::new();
     let display_name = if name == "-" { "standard input" } else { name };
     let bytes_read = match name {

@@ -1,6 +1,6 @@
 //! The help of `kube-vip-cloud-provider` and of each of its commands.
 
-use crate::commands::{Command, check, pools};
+use crate::commands::{Command, check, import, pools};
 use crate::config;
 use types::help::{Example, OptionGroup, Page};
 
@@ -14,7 +14,7 @@ pub const PROGRAM: Page = Page {
          them.",
     ],
     usage: &["kube-vip-cloud-provider [OPTIONS]", "kube-vip-cloud-provider COMMAND [OPTIONS]"],
-    commands: &[POOLS, CHECK, VERSION, HELP],
+    commands: &[POOLS, CHECK, IMPORT, VERSION, HELP],
     examples: &[
         Example {
             purpose: "Run the controller outside the cluster",
@@ -90,6 +90,34 @@ const CHECK: Page = Page {
     notes: &[
         "Exit status: 0 without errors, 1 with errors (with --strict also with warnings), 2 if a \
          file cannot be read or on a usage error.",
+    ],
+    ..Page::EMPTY
+};
+
+const IMPORT: Page = Page {
+    name: "import",
+    summary: "Convert the configuration of MetalLB into a ConfigMap with address pools",
+    description: &[
+        "Reads MetalLB's resources or its legacy ConfigMap, from the cluster or from files, and \
+         prints the ConfigMap for kube-vip. Changes nothing, and prints no password.",
+        "Warnings on standard error name each field that is not carried over, and each Service \
+         that would change. The next steps are in docs/guides/migrate-from-metallb.md.",
+    ],
+    usage: &["kube-vip-cloud-provider import metallb [OPTIONS]"],
+    examples: &[
+        Example {
+            purpose: "Convert what is in the cluster",
+            command: "kube-vip-cloud-provider import metallb > pools.yaml",
+        },
+        Example {
+            purpose: "Convert a file without a cluster",
+            command: "kube-vip-cloud-provider import metallb -f metallb.yaml",
+        },
+    ],
+    options: || command_options(&import::COMMAND),
+    notes: &[
+        "Exit status: 0 if a ConfigMap is printed, also with warnings, 1 if the input is unusable \
+         or the cluster cannot be read, 2 if a file cannot be read or on a usage error.",
     ],
     ..Page::EMPTY
 };

@@ -39,6 +39,7 @@ use types::settings::parse_go_bool;
 /// The `pools` command.
 pub const COMMAND: Command = Command {
     name: "pools",
+    operand: None,
     settings: &[OUTPUT_FLAG.setting, SUMMARY.setting],
     run: |arguments, environment| Box::pin(run(arguments, environment)),
 };
@@ -222,7 +223,7 @@ pub(crate) struct ClusterSnapshot {
     /// Messages about everything that could not be read.
     pub(super) notes: Vec<String>,
     /// Whether the Services and the ConfigMap could be read. Without them the pool usage is wrong.
-    is_complete: bool,
+    pub(super) is_complete: bool,
 }
 
 /// The cluster could not be read at all.
@@ -237,7 +238,9 @@ pub(crate) enum ClusterReadError {
 }
 
 /// One list could not be read.
-enum ListError {
+pub(super) enum ListError {
+    /// The API server does not have that resource.
+    NotFound(String),
     /// The API server rejected the request.
     Refused(String),
     /// The API server did not respond.
@@ -245,8 +248,8 @@ enum ListError {
 }
 
 impl ListError {
-    fn message(self, subject: &dyn Display, consequence: &str) -> String {
-        let (Self::Refused(why) | Self::NoResponse(why)) = self;
+    pub(super) fn message(self, subject: &dyn Display, consequence: &str) -> String {
+        let (Self::NotFound(why) | Self::Refused(why) | Self::NoResponse(why)) = self;
         format!("cannot read {subject}{consequence}: {why}")
     }
 }
@@ -424,7 +427,7 @@ async fn resolve_kubeadm_endpoint(
 
 /// Lists all objects that `params` select, page by page. `extract` is applied to each page before the next is requested,
 /// which limits the memory needed.
-async fn list_all_pages<K, T>(
+pub(super) async fn list_all_pages<K, T>(
     api: Api<K>,
     params: ListParams,
     extract: impl Fn(K) -> Option<T>,
@@ -440,6 +443,7 @@ where
             ListError::NoResponse(format!("no response within {REQUEST_TIMEOUT:?}"))
         })?;
         let page = page.map_err(|error| match error {
+            kube::Error::Api(status) if status.code == 404 => ListError::NotFound(status.message),
             kube::Error::Api(status) => ListError::Refused(status.message),
             error => ListError::NoResponse(explain(&error)),
         })?;

@@ -71,7 +71,7 @@ fn default_family(snapshot: &Snapshot) -> Family {
 }
 
 /// Reads a manifest, with the defaults that kubectl and the API server would add.
-fn read_service(manifest: &Value, family: Family) -> Result<Service, serde_json::Error> {
+pub(crate) fn read_service(manifest: &Value, family: Family) -> Result<Service, serde_json::Error> {
     let mut object: ServiceObject = serde_json::from_value(manifest.clone())?;
     if object.metadata.namespace.is_none() {
         object.metadata.namespace = Some("default".to_owned());

@@ -1,0 +1,79 @@
+//! Reads the objects to import from files.
+
+use super::Source;
+use crate::commands::check::InputFile;
+use crate::commands::check::service_choices::read_service;
+use ipam::metallb_import::Messages;
+use ipam::state::{Event, Snapshot};
+use serde_json::Value;
+use types::address::Family;
+use types::text::copy_and_paste_fault;
+
+/// Most YAML values in a file. The parser's default is too low for the Services of a large cluster.
+const MAX_VALUES: usize = 4_000_000;
+
+/// Returns the objects of all `files`. `class` is the one that the provider serves.
+pub(super) fn read(
+    files: &[InputFile],
+    class: Option<String>,
+    messages: &mut Messages,
+) -> Result<Source, String> {
+    let mut objects = Vec::new();
+    for file in files {
+        let documents = parse_yaml(&file.text)
+            .map_err(|fault| format!("cannot read {}: {fault}", file.name))?;
+        for document in documents {
+            add_objects(document, &mut objects);
+        }
+    }
+    let mut events = Vec::new();
+    for object in &objects {
+        if object.get("kind").and_then(Value::as_str) != Some("Service") {
+            continue;
+        }
+        match read_service(object, Family::V4) {
+            Ok(service) => events.push(Event::ServiceUpdated(service)),
+            Err(error) => {
+                let name = object.pointer("/metadata/name").and_then(Value::as_str);
+                messages.warn(format!("Service {} is not checked: {error}", name.unwrap_or("")));
+            }
+        }
+    }
+    Ok(Source { objects, snapshot: Snapshot { class, events, ..Snapshot::default() } })
+}
+
+/// Adds `document`, or its items if it is a list.
+fn add_objects(mut document: Value, objects: &mut Vec<Value>) {
+    if let Some(items) = document.get_mut("items").map(Value::take) {
+        add_objects(items, objects);
+    } else if let Value::Array(items) = document {
+        for item in items {
+            add_objects(item, objects);
+        }
+    } else {
+        objects.push(document);
+    }
+}
+
+/// Parses YAML documents. An error names only the line, because the words of the parser may quote a password.
+pub(super) fn parse_yaml(text: &str) -> Result<Vec<Value>, String> {
+    let options = serde_saphyr::options! {
+        budget: serde_saphyr::budget! {
+            max_nodes: MAX_VALUES, max_events: 2 * MAX_VALUES, max_documents: MAX_VALUES
+        },
+    };
+    let error = match serde_saphyr::from_multiple_with_options::<Value>(text, options) {
+        Ok(documents) => return Ok(documents),
+        Err(error) => error,
+    };
+    if matches!(error.without_snippet(), serde_saphyr::Error::Budget { .. }) {
+        return Err("it has too many values, aliases or levels of nesting".to_owned());
+    }
+    if let Some(fault) = copy_and_paste_fault(text) {
+        return Err(fault);
+    }
+    match error.without_snippet().location() {
+        Some(location) => Err(format!("line {} is not valid YAML", location.line())),
+        None => Err("it is not valid YAML".to_owned()),
+    }
+}
