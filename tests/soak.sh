@@ -24,6 +24,7 @@ PARTS=(
   'control-plane  all tests with three control planes, also those that count moves'
   'kubeadm        a cluster that kubeadm makes through raft peers'
   'upgrade        nodes beside those of 0.2.0; a cluster is rolled from 0.2.0 and from 0.1.0, and back'
+  'metallb        the migration guide, from the controller and the speakers of MetalLB'
   'e2e            the end-to-end specs of Kubernetes for load balancers, with IPv4 and with IPv6'
   'e2e-dsr        the same with svc_dsr=true, with IPv4 and kube-proxy in the modes nftables and iptables'
   'linux-5.10     the failover scenarios on the kernel of Debian 11, in a virtual machine'
@@ -139,6 +140,12 @@ run() {
     control-plane) BED_CONTROL_PLANES=3 cluster_tests control_plane ;;
     kubeadm) BED_CONTROL_PLANES=3 BED_PEERS=1 cluster_tests kubeadm_guide ;;
     upgrade) upgrade_from_older_releases ;;
+    metallb)
+      tools/program.sh speaker >/dev/null # the test cluster has no route to the outside
+      tools/program.sh metallb-controller >/dev/null
+      build static tools
+      on_cluster target/release/soak metallb
+      ;;
     e2e)
       "$BED" need
       build images

@@ -77,6 +77,7 @@ fetch() {
     cilium) cilium_from_go ;;
     kube-vip) from_go github.com/kube-vip/kube-vip ;;
     speaker) from_go go.universe.tf/metallb/speaker ;;
+    metallb-controller) from_go go.universe.tf/metallb/controller ;;
   esac
 }
 
@@ -98,7 +99,7 @@ case $NAME in
   flannel) RELEASE=0.28.11 ;;
   cilium) RELEASE=1.20.5 ;;
   kube-vip) RELEASE=1.2.2 ;; # the original
-  speaker) RELEASE=0.16.1 ;; # of MetalLB
+  speaker | metallb-controller) RELEASE=0.16.1 ;; # of MetalLB
   *) die "there is no program \"$NAME\"" ;;
 esac
 PROGRAM=$TOOLS/$NAME-$RELEASE/$NAME

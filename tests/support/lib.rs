@@ -47,6 +47,7 @@ pub mod routers;
 pub mod scratch;
 pub mod segment;
 pub mod service_timeline;
+pub mod speaker;
 pub mod stats;
 pub mod wait;
 pub mod waited;

@@ -2,7 +2,6 @@
 //! MetalLB's speaker.
 
 use crate::report::{Report, Table, Unit};
-use crate::speaker;
 use anyhow::{Context, Result};
 use futures::future::{join_all, try_join_all};
 use k8s_openapi::api::core::v1::Pod;
@@ -25,6 +24,7 @@ use tests::lan::Lan;
 use tests::lan::netns_socket;
 use tests::process::{Running, kubectl, output, put_back};
 use tests::segment::echo_clients::round_trip;
+use tests::speaker;
 use tests::stats::percentile;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;

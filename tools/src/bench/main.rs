@@ -26,7 +26,6 @@ mod report;
 mod scale;
 mod segment;
 mod service_latency;
-mod speaker;
 mod switches;
 
 use anyhow::{Context, Result, bail, ensure};

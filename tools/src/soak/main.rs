@@ -7,11 +7,13 @@
 //! | `faults` | FAULTS (300) | faults on a segment alone |
 //! | `kills` | KILLS (200) | rounds of kill -9 on the cluster |
 //! | `cuts` | CUTS (100) | pulled cables on the cluster with the default hello, and as many with one of 10 ms |
+//! | `metallb` | | nothing: it is one migration from MetalLB on the cluster |
 
 #![allow(clippy::print_stdout, reason = "counts are printed on standard output")]
 
 mod faults;
 mod link_down;
+mod metallb;
 mod process_kill;
 mod progress;
 mod providers;
@@ -68,6 +70,10 @@ async fn play() -> Result<()> {
             let (cuts, cluster) = (number("CUTS", 100)?, Cluster::ready().await?);
             let usual = link_down::play(&cluster, Hello::Default, cuts).await?;
             vec![(usual, GAP), (link_down::play(&cluster, Hello::Fast, cuts).await?, GAP)]
+        }
+        "metallb" => {
+            metallb::play().await?;
+            Vec::new()
         }
         other => bail!("there is no part {other:?}"),
     };

@@ -1,7 +1,6 @@
 //! MetalLB's speaker with the same objects.
 
 use super::ACCOUNT;
-use crate::speaker;
 use anyhow::{Context, Result, ensure};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -9,6 +8,7 @@ use tests::cluster::wait;
 use tests::l2_cluster::BareSegment;
 use tests::process::{Running, output};
 use tests::scratch::ScratchFolder;
+use tests::speaker;
 
 /// Longest wait until it has announced all Services.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(300);

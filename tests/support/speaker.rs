@@ -1,25 +1,28 @@
 //! MetalLB's speaker, built from its Go module, as a process on a node.
 
+use crate::lan::Lan;
+use crate::local::root;
+use crate::process::output;
+use crate::scratch::ScratchFolder;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-use tests::lan::Lan;
-use tests::local::root;
-use tests::process::output;
-use tests::scratch::ScratchFolder;
 use tokio::process::Command;
 
-const NAMESPACE: &str = "metallb-system";
+/// Where MetalLB runs.
+pub const NAMESPACE: &str = "metallb-system";
 const MODULE: &str = "go.universe.tf/metallb";
 
+/// Returns the path of the program `name`, which is compiled once.
+pub async fn build(name: &str) -> Result<PathBuf> {
+    let mut script = Command::new(root().join("tools/program.sh"));
+    script.arg(name);
+    Ok(PathBuf::from(output(script).await?.trim()))
+}
+
 /// Creates its own Pod, which it reads, and a pool with `addresses`. Returns the program.
-pub(crate) async fn prepare(
-    kubectl: impl Fn(&[&str]) -> Command,
-    addresses: &str,
-) -> Result<PathBuf> {
-    let mut build = Command::new(root().join("tools/program.sh"));
-    build.arg("speaker");
-    let program = PathBuf::from(output(build).await?.trim());
+pub async fn prepare(kubectl: impl Fn(&[&str]) -> Command, addresses: &str) -> Result<PathBuf> {
+    let program = build("speaker").await?;
     let object = |version, kind, name, spec| json!({"apiVersion": version, "kind": kind, "metadata": {"name": name, "namespace": NAMESPACE}, "spec": spec});
     let pod = json!({"serviceAccountName": "speaker", "schedulerName": "none", "containers": [{"name": "speaker", "image": "speaker"}]});
     let objects = json!({"apiVersion": "v1", "kind": "List", "items": [
@@ -44,12 +47,12 @@ pub(crate) async fn prepare(
 }
 
 /// Removes those objects.
-pub(crate) async fn remove(kubectl: impl Fn(&[&str]) -> Command) -> Result<()> {
+pub async fn remove(kubectl: impl Fn(&[&str]) -> Command) -> Result<()> {
     output(kubectl(&["delete", "namespace", NAMESPACE])).await.map(drop)
 }
 
 /// Returns the command that runs it on `node`. Without more variables it takes all nodes to be alive.
-pub(crate) fn command(lan: &Lan, node: &str, program: &Path, kubeconfig: &Path) -> Command {
+pub fn command(lan: &Lan, node: &str, program: &Path, kubeconfig: &Path) -> Command {
     let mut command = lan.on(node, "setpriv");
     command
         .args(["--pdeathsig", "KILL", "--"])
