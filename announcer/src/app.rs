@@ -10,7 +10,7 @@ use crate::instance_lock::InstanceLock;
 use crate::reload::{self, ConfigSources};
 use crate::{
     address_probes, admin, balancer, bgp, cloud, cluster, dhcp, dns, dsr, egress, election,
-    free_memory, health, leases, pool_networks, port_mapping, raft, routing_table, standalone,
+    free_memory, health, leases, lost_nodes, pool_networks, port_mapping, raft, routing_table, standalone,
     subnets, vip,
 };
 use anyhow::Context as _;
@@ -62,6 +62,7 @@ fn start_features(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> 
     pool_networks::start(context, daemon);
     dsr::start(context, daemon);
     egress::start(context, daemon);
+    lost_nodes::start(context, daemon);
     port_mapping::start(context, daemon);
     balancer::start(context, daemon)?;
     cloud::start(context, daemon)?;

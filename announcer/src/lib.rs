@@ -29,6 +29,7 @@ pub mod k8s;
 mod kept_routes;
 pub mod kernel_features;
 pub mod leases;
+pub mod lost_nodes;
 pub mod net;
 pub mod pool_networks;
 pub mod port_filter;

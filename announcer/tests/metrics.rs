@@ -13,6 +13,7 @@ use announcer::egress::metrics::EgressMetrics;
 use announcer::election::metrics::HelloMetrics;
 use announcer::forwarding::ForwardingMetrics;
 use announcer::leases::LeaseMetrics;
+use announcer::lost_nodes::metrics::LostNodeMetrics;
 use announcer::net::link_monitor::LinkMonitorMetrics;
 use announcer::raft::RaftMetrics;
 use announcer::reload::ReloadMetrics;
@@ -72,6 +73,7 @@ fn documentation_has_every_metric() {
         problems: Vec::new(),
     };
     EgressMetrics::register(registry).set(&[service]);
+    LostNodeMetrics::register(registry).begin("n2");
     let _ = EventMetrics::register(registry);
     let _ = HelloMetrics::register(registry);
     let mut lease_sync = LeaseMetrics::register(registry, "n1");

@@ -2,6 +2,7 @@
 //! bytes.
 
 mod limits;
+mod lost_nodes;
 mod managed_fields;
 pub mod reserved_addresses;
 pub mod service_without_managed_fields;
@@ -155,6 +156,7 @@ fn service_options(
         egress: EgressOptions::parse(annotations).map(Box::new),
         allocation: AllocationOptions::read(annotations, spec.selector.as_ref()).map(Box::new),
         labels: selectable_labels(labels, spec),
+        lost_nodes: lost_nodes::options(annotations, labels, spec),
         dsr: DsrOptions {
             request: match annotations.get(DSR).map(|text| parse_go_bool(text.trim())) {
                 None => DsrRequest::Unset,
@@ -252,7 +254,7 @@ pub fn convert_endpoint_slice(object: discovery::EndpointSlice) -> Option<Endpoi
     }
     let endpoints = u32::try_from(object.endpoints.len()).unwrap_or(u32::MAX);
     Some(EndpointSlice {
-        addresses: endpoint_addresses(&object.endpoints, &serving_on),
+        addresses: endpoint_addresses(&object, &serving_on),
         service: ObjectKey::new(slice_key.namespace.clone(), service_name.clone()),
         key: slice_key,
         endpoint_count: endpoints,
@@ -266,9 +268,10 @@ pub fn convert_endpoint_slice(object: discovery::EndpointSlice) -> Option<Endpoi
 }
 
 fn endpoint_addresses(
-    endpoints: &[discovery::Endpoint],
+    slice: &discovery::EndpointSlice,
     serving_on: &BTreeSet<&String>,
 ) -> EndpointAddresses {
+    let endpoints = &slice.endpoints;
     let all = endpoints.iter().filter_map(|endpoint| endpoint.node_name.as_ref());
     let others: BTreeSet<_> = all.filter(|node| !serving_on.contains(node)).collect();
     let positions: BTreeMap<_, u16> =
@@ -283,6 +286,7 @@ fn endpoint_addresses(
     EndpointAddresses {
         entries: endpoints.iter().filter_map(entry).collect(),
         other_nodes: others.iter().copied().cloned().collect(),
+        ports: lost_nodes::endpoint_ports(slice),
     }
 }
 

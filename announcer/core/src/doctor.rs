@@ -7,6 +7,7 @@ mod dsr;
 mod egress;
 mod host;
 mod kernel;
+mod lost_nodes;
 mod other_programs;
 mod process;
 mod segment;
@@ -255,6 +256,7 @@ pub fn diagnose(facts: &Facts) -> Vec<Finding> {
     findings.extend(process::findings(facts));
     findings.extend(dsr::findings(facts));
     findings.extend(egress::findings(facts));
+    findings.extend(lost_nodes::findings(facts));
     findings.extend(facts.api.iter().flat_map(|api| cluster::findings(facts, api)));
     findings.extend(other_programs::findings(facts, &plan));
     findings.extend(segment::findings(facts, &plan));

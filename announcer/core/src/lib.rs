@@ -22,6 +22,7 @@ pub mod forwarding;
 pub mod health;
 pub mod kernel_features;
 pub mod leases;
+pub mod lost_nodes;
 pub mod manifest;
 pub mod model;
 pub mod planner;

@@ -41,6 +41,7 @@ use crate::dhcp::plan::DhcpPlan;
 use crate::dns::WantedNames;
 use crate::dsr::plan::DsrServices;
 use crate::egress::plan::EgressPlan;
+use crate::lost_nodes::planning::LostNodesPlan;
 use crate::model::affected::Affected;
 use crate::model::announcement::Announcement;
 use crate::model::bgp_peer::PeerConfig;
@@ -328,6 +329,8 @@ pub struct Plan {
     pub egress: Arc<EgressPlan>,
     /// VLAN interfaces and gateways. Kept during shutdown, and for the next process.
     pub networks: NetworkPlan,
+    /// Services with endpoints on lost nodes.
+    pub lost_nodes: LostNodesPlan,
     /// Service statuses that need an update.
     pub status_updates: BTreeMap<ServiceKey, StatusUpdate>,
     /// Addresses to probe before they are written there.

@@ -10,6 +10,7 @@ use crate::dhcp::plan::DhcpLeaseStatus;
 use crate::dsr::report::DsrStatus;
 use crate::egress::report::EgressStatus;
 use crate::election::report::{ElectionReport, GroupReport, MemberReport};
+use crate::lost_nodes::report::LostNodesStatus;
 use crate::model::hello::Sender;
 use crate::model::interface::InterfaceName;
 use crate::model::vip_groups::TakeoverReason;
@@ -57,6 +58,9 @@ pub struct Status {
     /// Services with egress.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub egress: Vec<EgressStatus>,
+    /// The avoidance of lost nodes, if the process announces Services.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_nodes: Option<LostNodesStatus>,
     /// DHCP leases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dhcp_leases: Vec<DhcpLeaseStatus>,
@@ -322,6 +326,7 @@ impl Status {
             dhcp_leases: context.services.dhcp_leases,
             dsr: Vec::new(),
             egress: Vec::new(),
+            lost_nodes: None,
             load_balancers: Vec::new(),
             raft: None,
             notes: [context.notes, context.services.notes, failures.collect()].concat(),

@@ -7,7 +7,7 @@ use crate::config::flags::{
 use crate::config::{control_plane, process, services};
 use announcer_core::{
     balancer, bgp, cloud, dhcp, dns, dsr, egress, election, forwarding, health, leases,
-    pool_networks, port_filter, port_mapping, raft, vip,
+    lost_nodes, pool_networks, port_filter, port_mapping, raft, vip,
 };
 use types::help::{Example, OptionGroup, Page};
 use types::settings::Setting;
@@ -83,6 +83,7 @@ fn manager_options() -> Vec<OptionGroup> {
                 forwarding::options::SETTINGS,
                 dsr::options::SETTINGS,
                 pool_networks::options::SETTINGS,
+                lost_nodes::options::SETTINGS,
             ]
             .concat(),
         ),

@@ -6,7 +6,7 @@
 use crate::config::{control_plane, process, services};
 use announcer_core::{
     balancer, bgp, cloud, dhcp, dns, dsr, egress, election, forwarding, health, leases,
-    pool_networks, port_filter, port_mapping, raft, vip,
+    lost_nodes, pool_networks, port_filter, port_mapping, raft, vip,
 };
 use types::join_settings;
 use types::settings::Setting;
@@ -28,6 +28,7 @@ pub const SETTINGS: &[Setting] = join_settings![
     forwarding::options::SETTINGS,
     dsr::options::SETTINGS,
     pool_networks::options::SETTINGS,
+    lost_nodes::options::SETTINGS,
     egress::options::SETTINGS,
     bgp::options::SETTINGS,
     cloud::options::SETTINGS,

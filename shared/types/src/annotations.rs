@@ -62,6 +62,8 @@ pub const UPNP_ALLOW_OTHER_PORT: &str = "kube-vip.io/upnp-allow-other-port";
 pub const PORT_MAPPINGS: &str = "kube-vip.io/port-mappings";
 /// `true` or `false`: whether it has direct server return, whatever `svc_dsr` says.
 pub const DSR: &str = "kube-vip.io/dsr";
+/// `false`: the pods of a lost node get connections until Kubernetes notices the loss.
+pub const AVOID_LOST_NODES: &str = "kube-vip.io/avoid-lost-nodes";
 /// `true`: delete the conntrack entries of the address when a node takes it over.
 pub const FLUSH_CONNTRACK: &str = "kube-vip.io/flush-conntrack";
 /// `true`: do not filter traffic to ports that the Service does not have.

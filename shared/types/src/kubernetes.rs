@@ -9,6 +9,7 @@ use crate::bgp::service_annotations::ServiceBgpAttributes;
 use crate::dhcp::DhcpAnnotations;
 use crate::egress::{EgressOptions, EgressRequest};
 use crate::labels::Labels;
+use crate::lost_nodes::{EndpointPort, LostNodeOptions};
 use crate::metal::Location;
 use crate::port_mapping::PortMappingOptions;
 use crate::status_conditions::StatusConditions;
@@ -133,6 +134,9 @@ pub struct ServiceOptions {
     /// What direct server return depends on.
     #[serde(default)]
     pub dsr: DsrOptions,
+    /// What the avoidance of lost nodes depends on; boxed because many Services have the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_nodes: Option<Box<LostNodeOptions>>,
     /// Annotations about egress; boxed because few Services have any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress: Option<Box<EgressOptions>>,
@@ -144,7 +148,7 @@ pub struct ServiceOptions {
     pub labels: Labels,
 }
 
-/// The annotation and the fields of a Service that only direct server return reads.
+/// The annotation and the fields of a Service that direct server return reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct DsrOptions {
     /// [`crate::annotations::DSR`].
@@ -413,13 +417,16 @@ pub struct EndpointSlice {
     pub addresses: EndpointAddresses,
 }
 
-/// The addresses in an EndpointSlice. Only egress needs them, and any Service may ask for that later; so they take little memory.
+/// The addresses in an EndpointSlice. Any Service may need them later, for egress or when a node is lost; so they take little memory.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct EndpointAddresses {
     /// Each with whether it is ready, and the position of its node in [`EndpointSlice::serving_nodes`] followed by `other_nodes`.
     pub entries: Box<[(IpAddr, bool, u16)]>,
     /// Names of the nodes without a serving endpoint.
     pub other_nodes: Box<[String]>,
+    /// The ports that all of them have.
+    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
+    pub ports: Box<[EndpointPort]>,
 }
 
 /// One of them.

@@ -15,6 +15,7 @@ pub mod labels;
 pub mod leader_election;
 pub mod limits;
 pub mod log_once;
+pub mod lost_nodes;
 pub mod metal;
 pub mod pools;
 mod port;

@@ -13,6 +13,8 @@ pub const MAX_DNS_NAMES: usize = 8;
 pub const MAX_PORTS: usize = 2_048;
 /// Addresses times ports: the status lists each port for each address.
 pub const MAX_ADDRESS_PORTS: usize = 4_096;
+/// Entries of `loadBalancerSourceRanges` whose clients avoid lost nodes. More do not get the Service refused.
+pub const MAX_SOURCE_RANGES: usize = 256;
 /// Finalizers.
 pub const MAX_FINALIZERS: usize = 64;
 /// Bytes of an address list.

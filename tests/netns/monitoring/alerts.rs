@@ -57,7 +57,7 @@ const FAULTS: [(&str, &str, &str, usize); 11] = [
 ];
 
 /// Gauges of which no value means trouble, or only one that an alert sees in another gauge.
-const GAUGES_WITHOUT_ALERT: [&str; 13] = [
+const GAUGES_WITHOUT_ALERT: [&str; 14] = [
     "balancer_open_connections",
     "bgp_prefixes_advertised",
     "bgp_prefixes_received",
@@ -71,6 +71,8 @@ const GAUGES_WITHOUT_ALERT: [&str; 13] = [
     "is_leader",
     "kept_connections",
     "owned_groups",
+    // It ends when the Node is NotReady, for which Kubernetes has its own alerts.
+    "node_avoided_since_seconds",
 ];
 
 /// Two announcers and two cloud providers, except the instances that are `gone`.

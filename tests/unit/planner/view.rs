@@ -50,6 +50,8 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         dsr,
         egress,
         networks,
+        // No node is lost in case files.
+        lost_nodes: _,
         port_mappings,
         status_updates: statuses,
         label_changes: labels,

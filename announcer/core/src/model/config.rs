@@ -76,6 +76,8 @@ pub struct Config {
     pub keep_connections: bool,
     /// Services with policy Local have direct server return, unless they say otherwise (`svc_dsr`).
     pub dsr: bool,
+    /// The pods of a lost node get no new connections (`svc_avoid_lost_nodes`).
+    pub avoid_lost_nodes: bool,
     /// Settings of egress.
     pub egress: EgressConfig,
     /// VLANs that Services may ask for, beside those of pools (`svc_vlans`).
@@ -117,6 +119,7 @@ impl Config {
             port_mapping: false,
             keep_connections: true,
             dsr: false,
+            avoid_lost_nodes: true,
             egress: EgressConfig::default(),
             service_vlans: BTreeSet::new(),
             gateway_mark_mask: 0x1070,

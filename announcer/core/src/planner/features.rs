@@ -14,6 +14,7 @@ use crate::dsr::report::Problems;
 use crate::egress::plan::EgressPlan;
 use crate::egress::planning::{Changed, EgressState};
 use crate::egress::report::NodeReport;
+use crate::lost_nodes::planning::AffectedServices;
 use crate::model::affected::Affected;
 use crate::model::bgp_peer::NodePeers;
 use crate::model::config::Config;
@@ -36,7 +37,7 @@ use crate::port_mapping::plan::PlannedMappings;
 use crate::port_mapping::record::Outcomes;
 use crate::port_mapping::removal::MappingRemovals;
 use crate::status::{ServiceReport, ServiceStatus};
-use crate::{bgp, dhcp, dsr, egress, pool_networks, port_mapping};
+use crate::{bgp, dhcp, dsr, egress, lost_nodes, pool_networks, port_mapping};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::address::{AddressRequest, AddressSource, InvalidVipError, MacAddress, Vip};
@@ -291,6 +292,10 @@ impl Features {
         plan.dsr = Arc::clone(&services.features.dsr);
         plan.egress = egress::planning::complete(&services.features.egress, state);
         plan.networks.has_egress = !plan.egress.addresses.is_empty();
+        plan.lost_nodes = lost_nodes::planning::complete(
+            &services.features.lost_nodes,
+            services.owns_default_group,
+        );
         let advertised = services.features.routes.with_control_plane(routed, config);
         (plan.routes, plan.draining_routes) = (advertised.routes, advertised.draining);
         services.features.routes.add_to_named_peers(&mut plan.named_peers);
@@ -369,6 +374,7 @@ pub(super) struct ServiceParts {
     routes: ServiceRoutes,
     dsr: Arc<DsrServices>,
     egress: Arc<EgressPlan>,
+    lost_nodes: Arc<AffectedServices>,
 }
 
 impl ServiceParts {
@@ -384,6 +390,12 @@ impl ServiceParts {
         let ConnectedServices { services, vips } = connected;
         let ClassifiedServices { announced, without_endpoints, not_announced, .. } = classified;
         dsr::planning::replace_services(&mut self.dsr, services, announced, rules, state, config);
+        lost_nodes::planning::replace_services(
+            &mut self.lost_nodes,
+            services,
+            announced,
+            &state.cluster,
+        );
         let mappings = port_mapping::planning::plan_mappings(announced, state, config);
         port_mapping::planning::open_client_ports(rules, mappings.keys().map(|key| key.vip));
         port_mapping::planning::replace_mappings_of_vips(&mut self.port_mappings, vips, mappings);

@@ -1,8 +1,9 @@
-//! ICMP echo (RFC 792, RFC 4443 section 4) with its IP header, for packet sockets. Unlike ARP and NDP, no switch answers it for a host.
+//! ICMP echo (RFC 792, RFC 4443 section 4), for packet sockets and raw sockets. Unlike ARP and NDP, no switch answers it for a host.
 
 use crate::wire::checksum::internet_checksum;
 use crate::wire::ethernet::EtherType;
 use std::net::IpAddr;
+use types::address::Family;
 
 /// Identifier and sequence number of our requests, by which a socket filter knows the replies.
 pub const ECHO_TAG: [u8; 4] = *b"kvip";
@@ -32,6 +33,21 @@ pub fn request(from: IpAddr, to: IpAddr, ttl: u8) -> Option<(EtherType, Vec<u8>)
         }
         _ => None,
     }
+}
+
+/// Encodes a request for a raw socket. `tag` is its identifier and sequence number.
+#[must_use]
+pub fn request_without_ip_header(family: Family, tag: u32) -> Vec<u8> {
+    let tag = tag.to_be_bytes();
+    let header = match family {
+        Family::V4 => {
+            let [high, low] = (!internet_checksum(&[&[8, 0], tag.as_slice()])).to_be_bytes();
+            [8, 0, high, low]
+        }
+        // The kernel computes this checksum (RFC 3542 section 3.1).
+        Family::V6 => [128, 0, 0, 0],
+    };
+    [header, tag].concat()
 }
 
 /// Type of a message with our tag.

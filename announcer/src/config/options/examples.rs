@@ -54,6 +54,7 @@ const EXAMPLE_VALUES: [(&str, &str); 77] = [
     ("poolsConfigMap", "addresses"),
     ("keepConnections", "false"),
     ("servicesDSR", "true"),
+    ("avoidLostNodes", "false"),
     ("egress_podcidr", "10.244.0.0/16"),
     ("egress_servicecidr", "10.43.0.0/16"),
     ("log", "4"),

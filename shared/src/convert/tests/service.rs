@@ -1,6 +1,7 @@
 use crate::convert::*;
 use serde_json::{Value, json};
 use types::address::AddressRequest;
+use types::lost_nodes::{EndpointPort, PortName};
 
 fn read(object: Value) -> Service {
     convert_service(serde_json::from_value(object).unwrap())
@@ -147,6 +148,7 @@ fn announcer_annotations_are_kept() {
     let expected = ServiceOptions {
         applied: Default::default(),
         dsr: DsrOptions { request: DsrRequest::On, ..DsrOptions::default() },
+        lost_nodes: None,
         is_cloud_control_plane: true,
         allocation: Some(Box::new(AllocationOptions {
             metallb_pool: Some(types::allocation::MetalLbAnnotation {
@@ -295,6 +297,7 @@ fn slice_keeps_serving_nodes_and_endpoint_count() {
                 .map(|(is_ready, node)| ([10, 244, 1, 7].into(), is_ready, node))
                 .into(),
             other_nodes: ["n3".to_owned()].into(),
+            ports: [EndpointPort { name: PortName::default(), target: tcp(8080) }].into(),
         },
     };
     assert_eq!(expected.endpoints().last().unwrap().node.unwrap(), "n3");

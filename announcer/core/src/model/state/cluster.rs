@@ -61,6 +61,8 @@ pub enum ClusterEvent {
     HeardNodesChanged(BTreeSet<NodeName>),
     /// Whether one of them is of a version without egress, which would announce such a Service in another group.
     NodeWithoutEgressHeard(bool),
+    /// Complete set of the nodes whose kernels have stopped answering.
+    LostNodesChanged(BTreeSet<NodeName>),
     /// The ConfigMap with the pools is being read. Sent before [`Self::ServicesSynced`], so that plans wait for the answer.
     PoolsRequested,
     /// The `data` of that ConfigMap; `None`: it does not exist.
@@ -125,6 +127,7 @@ pub struct Cluster {
     heard_nodes: BTreeSet<NodeName>,
     /// Those, and Nodes whose hellos have arrived earlier. A node whose process restarts is silent, and goes on serving.
     once_heard_nodes: BTreeSet<NodeName>,
+    lost_nodes: BTreeSet<NodeName>,
     /// [`ClusterEvent::NodeWithoutEgressHeard`].
     pub(crate) has_node_without_egress: bool,
     pub(crate) addresses: ClusterAddresses,
@@ -162,6 +165,7 @@ impl Default for Cluster {
             awaits_subnets: false,
             heard_nodes: BTreeSet::new(),
             once_heard_nodes: BTreeSet::new(),
+            lost_nodes: BTreeSet::new(),
             has_node_without_egress: false,
             addresses: ClusterAddresses::default(),
             tenant_rules: TenantRules::Off,
@@ -274,6 +278,7 @@ impl Cluster {
                     Affected::services(affected.map(|service| service.key.clone()))
                 })
             }
+            ClusterEvent::LostNodesChanged(nodes) => self.set_lost_nodes(nodes),
             ClusterEvent::PoolsChanged(data) => self.update_pools(data.as_ref()),
             ClusterEvent::PoolsRequested => self.await_pools(),
             ClusterEvent::PoolsForbidden => self.forbid_pools(),
@@ -396,6 +401,17 @@ impl Cluster {
         }
     }
 
+    fn set_lost_nodes(&mut self, nodes: BTreeSet<NodeName>) -> Affected {
+        let changed: BTreeSet<NodeName> =
+            self.lost_nodes.symmetric_difference(&nodes).cloned().collect();
+        if changed.is_empty() {
+            return Affected::Nothing;
+        }
+        self.lost_nodes = nodes;
+        let affected = self.services.keys().filter(|key| self.has_endpoint_on(key, &changed));
+        Affected::services(affected.cloned())
+    }
+
     fn mark_list_synced(&mut self, list: InitialList) -> Affected {
         self.pending_lists.remove(&list);
         Affected::Everything
@@ -411,8 +427,9 @@ impl Cluster {
             .chain(slice.map(|slice| &slice.service));
         let changed = owners.filter_map(|owner| self.service(owner)).filter(|service| {
             let slice = slice.filter(|slice| slice.service == service.key);
-            let follows_endpoints =
-                service.wants_dsr(self.dsr_by_default) || service.wants_egress();
+            let follows_endpoints = service.wants_dsr(self.dsr_by_default)
+                || service.wants_egress()
+                || !self.lost_nodes.is_empty();
             follows_endpoints
                 && self.endpoint_slices(&service.key).find(|known| known.key == *key) != slice
                 || self.endpoint_slices.changes_announcers(service, key, slice)
@@ -496,6 +513,19 @@ impl Cluster {
             *sum = sum.saturating_add(count);
         }
         counts
+    }
+
+    /// Returns whether `service` has an endpoint on any of `nodes`, ready or not.
+    pub(crate) fn has_endpoint_on(&self, service: &ServiceKey, nodes: &BTreeSet<NodeName>) -> bool {
+        nodes.iter().any(|node| {
+            let mut endpoints = self.endpoint_slices(service).flat_map(EndpointSlice::endpoints);
+            endpoints.any(|endpoint| endpoint.node == Some(&node.0))
+        })
+    }
+
+    /// Returns the nodes whose kernels have stopped answering.
+    pub(crate) const fn lost_nodes(&self) -> &BTreeSet<NodeName> {
+        &self.lost_nodes
     }
 
     /// Returns `true` if EndpointSlices cannot be read. Endpoints are then ignored, everything else works as usual.

@@ -15,6 +15,7 @@ use crate::wire::netlink::Attributes;
 use crate::wire::nftables::set::{Element, Set, protocol_number};
 use crate::wire::nftables::table::TableFamily;
 use crate::wire::nftables::uapi::*;
+use ipnet::IpNet;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use types::address::Family;
@@ -63,6 +64,7 @@ pub(crate) const META_PKTTYPE: Field = field(Source::Meta(NFT_META_PKTTYPE));
 pub(crate) const META_PRIORITY: Field = field(Source::Meta(NFT_META_PRIORITY));
 pub(crate) const FIB_DADDR_TYPE: Field = field(Source::FibDaddrType);
 const CT_STATE: Field = field(Source::Ct(NFT_CT_STATE, None));
+const META_MARK: Field = field(Source::Meta(NFT_META_MARK));
 
 /// `ip daddr` or `ip6 daddr`.
 pub(crate) const fn daddr(family: Family) -> Field {
@@ -268,6 +270,22 @@ impl Rule {
         self.eq(daddr(Family::of(to.ip())), Element::from_address(to.ip()).0)
             .l4proto(protocol)
             .eq(TH_DPORT, to.port().to_be_bytes())
+    }
+
+    /// `ip saddr <network>`, or the same for IPv6.
+    pub(crate) fn source_in(self, network: IpNet) -> Self {
+        self.load(saddr(Family::of(network.addr())))
+            .bitwise(&Element::from_address(network.netmask()).0)
+            .cmp(NFT_CMP_EQ, &Element::from_address(network.network()).0)
+    }
+
+    /// `numgen random mod <count> 0`
+    pub(crate) fn one_in(self, count: u32) -> Self {
+        let random = Attributes::new()
+            .be32(NFTA_NG_DREG, NFT_REG_1)
+            .be32(NFTA_NG_MODULUS, count)
+            .be32(NFTA_NG_TYPE, NFT_NG_RANDOM);
+        self.expression("numgen", random).cmp(NFT_CMP_EQ, &[0; 4])
     }
 
     /// `ct state <states>`

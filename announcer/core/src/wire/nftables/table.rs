@@ -51,6 +51,10 @@ pub enum TableKind {
     GatewayA,
     /// The same; the two replace each other in turns.
     GatewayB,
+    /// [`crate::lost_nodes::table`].
+    LostNodesA,
+    /// The same; the two replace each other in turns.
+    LostNodesB,
     /// [`crate::dhcp::mac_translation`].
     MacTranslation,
     /// [`crate::balancer::redirect`].
@@ -76,6 +80,8 @@ impl TableKind {
             | Self::EgressB
             | Self::GatewayA
             | Self::GatewayB
+            | Self::LostNodesA
+            | Self::LostNodesB
             | Self::Redirect
             | Self::ConnectionCounters => &[TableFamily::Ip, TableFamily::Ip6],
         }
@@ -96,6 +102,8 @@ impl TableKind {
             Self::EgressB => "kube-vip.egress.b-",
             Self::GatewayA => "kube-vip.gateway.a-",
             Self::GatewayB => "kube-vip.gateway.b-",
+            Self::LostNodesA => "kube-vip.lost.a-",
+            Self::LostNodesB => "kube-vip.lost.b-",
             Self::ForwardingA => "kube-vip.forward.a-",
             Self::ForwardingB => "kube-vip.forward.b-",
         }

@@ -70,6 +70,7 @@ pub(crate) enum Subject {
     PeerVips,
     NodeAddresses,
     HeardNodes,
+    LostNodes,
     NodeWithoutEgress,
     Probes,
     ApiServerAddresses,
@@ -151,6 +152,7 @@ fn cluster_subject(event: &ClusterEvent) -> Option<Subject> {
         }
         ClusterEvent::NodeWithoutEgressHeard(_) => Subject::NodeWithoutEgress,
         ClusterEvent::HeardNodesChanged(_) => Subject::HeardNodes,
+        ClusterEvent::LostNodesChanged(_) => Subject::LostNodes,
         ClusterEvent::PoolsChanged(_)
         | ClusterEvent::PoolsRequested
         | ClusterEvent::PoolsForbidden => Subject::TenantPools,
@@ -444,6 +446,7 @@ fn service_options() -> impl Strategy<Value = ServiceOptions> {
                 labels: Default::default(),
                 egress,
                 dsr: DsrOptions { request, ..DsrOptions::default() },
+                lost_nodes: None,
                 port_mapping: forward.then(|| {
                     Box::new(PortMappingOptions { requested: true, ..Default::default() })
                 }),
@@ -475,6 +478,7 @@ fn slice() -> impl Strategy<Value = EndpointSlice> {
                     .map(|(_, node)| ([10, 244, 0, 2].into(), false, node))
                     .collect(),
                 other_nodes: ["n3".to_owned()].into(),
+                ports: Box::default(),
             },
         }
     })

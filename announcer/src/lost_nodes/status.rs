@@ -1,0 +1,35 @@
+//! Lost nodes in `kube-vip status`.
+
+use crate::lost_nodes::reporter::Applied;
+use announcer_core::lost_nodes::detector::Reachability;
+use announcer_core::lost_nodes::report::{AvoidedNode, LostNodesStatus, OffReason};
+use shared::cli::{format_duration, format_table};
+
+pub(super) fn collect(
+    off: Option<OffReason>,
+    reachability: &Reachability,
+    applied: &Applied,
+) -> LostNodesStatus {
+    let avoided = applied.avoided_since.iter().map(|(node, since)| AvoidedNode {
+        node: node.0.clone(),
+        since_seconds: since.elapsed().as_secs_f64(),
+    });
+    LostNodesStatus {
+        off: off.map(|reason| reason.to_string()),
+        answering: reachability.answering.iter().map(ToString::to_string).collect(),
+        uncovered: reachability.unknown.iter().map(ToString::to_string).collect(),
+        avoided: avoided.collect(),
+        problem: applied.problem.clone(),
+    }
+}
+
+/// Returns the table; `None` if no node is avoided.
+pub(crate) fn render(status: &LostNodesStatus) -> Option<String> {
+    if status.avoided.is_empty() {
+        return None;
+    }
+    let row =
+        |avoided: &AvoidedNode| [avoided.node.clone(), format_duration(avoided.since_seconds)];
+    let rows: Vec<_> = status.avoided.iter().map(row).collect();
+    Some(format_table(["LOST NODE", "AVOIDED FOR"], &rows))
+}
