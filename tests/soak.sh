@@ -167,8 +167,9 @@ run() {
     networks)
       "$BED" build
       build images
-      ALSO=(services::egress)
+      ALSO=(services::egress disruptive::lost_nodes)
       network_scenario BED_PROXY=iptables
+      ALSO=(services::egress)
       network_scenario BED_PROXY=iptables BED_NETWORK=flannel
       ALSO=()
       network_scenario BED_PROXY=iptables BED_NETWORK=cilium

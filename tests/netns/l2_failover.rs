@@ -15,6 +15,7 @@ mod keepalived_baseline;
 mod kept_connections;
 mod limits;
 mod long_running;
+mod lost_nodes;
 mod observability;
 mod pending;
 mod preferred_nodes;

@@ -36,6 +36,7 @@ pub mod kernels;
 pub mod l2_cluster;
 pub mod lan;
 pub mod local;
+pub mod lost_nodes;
 pub mod netns;
 pub mod network_scenario;
 pub mod node_process;
