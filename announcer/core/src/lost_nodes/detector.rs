@@ -16,8 +16,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(40);
 const MAX_UNANSWERED: u8 = 9;
 /// The same for a node whose hellos have stopped, too.
 const MAX_UNANSWERED_WITHOUT_HELLOS: u8 = 3;
-/// Time for which a lost node stays in the rounds. The kernel keeps its neighbor entry for longer, so that costs no ARP.
-const RECENT_LOSS_TIME: Duration = Duration::from_secs(10);
+/// Time between the pings that a silent node gets from all others together. When it is back, each costs it an ARP frame.
+const TURN_INTERVAL: Duration = Duration::from_millis(500);
 /// Time between two pings to any of the other nodes. Each may make the kernel send ARP requests, which switches limit.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -59,7 +59,7 @@ pub struct Reachability {
 enum Liveness {
     Unknown,
     Answering,
-    LostAt(Time),
+    Lost,
 }
 
 #[derive(Debug)]
@@ -67,7 +67,8 @@ struct Target {
     name: NodeName,
     ip: IpAddr,
     liveness: Liveness,
-    pinged_at: Option<Time>,
+    /// Earliest time of its next ping outside the rounds.
+    turn_at: Time,
     unanswered: u8,
     max_unanswered: u8,
 }
@@ -78,18 +79,14 @@ impl Target {
             name,
             ip,
             liveness: Liveness::Unknown,
-            pinged_at: None,
+            turn_at: Time::START,
             unanswered: 0,
             max_unanswered: MAX_UNANSWERED,
         }
     }
 
-    fn is_in_rounds(&self, now: Time) -> bool {
-        match self.liveness {
-            Liveness::Unknown => false,
-            Liveness::Answering => true,
-            Liveness::LostAt(lost_at) => now.since(lost_at) < RECENT_LOSS_TIME,
-        }
+    fn is_in_rounds(&self) -> bool {
+        self.liveness == Liveness::Answering
     }
 
     fn is_awaited(&self) -> bool {
@@ -100,10 +97,9 @@ impl Target {
         self.liveness != Liveness::Unknown && self.unanswered >= MAX_UNANSWERED_WITHOUT_HELLOS
     }
 
-    fn ping(&mut self, now: Time) -> Ping {
+    fn ping(&mut self) -> Ping {
         let confirms_neighbor = self.liveness == Liveness::Answering && self.unanswered == 0;
         self.unanswered = self.unanswered.saturating_add(1);
-        self.pinged_at = Some(now);
         Ping { to: self.ip, confirms_neighbor }
     }
 }
@@ -130,7 +126,7 @@ impl Detector {
             let nodes = match target.liveness {
                 Liveness::Unknown => &mut result.unknown,
                 Liveness::Answering => &mut result.answering,
-                Liveness::LostAt(_) => &mut result.lost,
+                Liveness::Lost => &mut result.lost,
             };
             nodes.insert(target.name.clone());
         }
@@ -166,9 +162,11 @@ impl Detector {
 
     fn find_losses(&mut self, now: Time) {
         let mut has_new_loss = false;
-        for target in &mut self.targets {
+        for (position, target) in (0_u32..).zip(&mut self.targets) {
             if target.is_awaited() && target.unanswered >= target.max_unanswered {
-                target.liveness = Liveness::LostAt(now);
+                target.liveness = Liveness::Lost;
+                // It has another position in the list of each node, so they take turns.
+                target.turn_at = now + TURN_INTERVAL * position;
                 has_new_loss = true;
             }
         }
@@ -192,10 +190,15 @@ impl Detector {
         if now < self.discovery_at {
             return None;
         }
+        let turns = u32::try_from(self.targets.len()).unwrap_or(u32::MAX);
+        let others = self.targets.iter_mut().filter(|target| !target.is_in_rounds());
+        let next = others.min_by_key(|target| target.turn_at)?;
+        if now < next.turn_at {
+            return None;
+        }
+        next.turn_at = now + TURN_INTERVAL * turns;
         self.discovery_at = now + DISCOVERY_INTERVAL;
-        let others = self.targets.iter_mut().filter(|target| !target.is_in_rounds(now));
-        let next = others.min_by_key(|target| target.pinged_at)?;
-        Some(next.ping(now))
+        Some(next.ping())
     }
 }
 
@@ -220,8 +223,8 @@ impl StateMachine for Detector {
         let is_round = now >= self.round_at;
         let mut pings = Vec::new();
         for target in &mut self.targets {
-            if target.is_awaited() || (is_round && target.is_in_rounds(now)) {
-                pings.push(target.ping(now));
+            if target.is_awaited() || (is_round && target.is_in_rounds()) {
+                pings.push(target.ping());
             }
         }
         if is_round {
@@ -300,7 +303,7 @@ mod tests {
             assert!(simulation.result.lost.is_empty());
             simulation.run(600, &[3]);
             assert_eq!(simulation.result.lost, BTreeSet::from([name(3)]));
-            simulation.run(500, &[]);
+            simulation.run(1_100, &[]);
             assert_eq!(simulation.result.answering.len(), 2);
         }
     }
@@ -346,6 +349,22 @@ mod tests {
         simulation.now = simulation.now + Duration::from_secs(5);
         simulation.run(10, &[3]);
         assert_eq!(simulation.result.answering.len(), 2);
+    }
+
+    #[test]
+    fn lost_node_gets_two_pings_a_second_from_all_others_together() {
+        let mut pings_by_second = [0_usize; 40];
+        // Each simulation stands for one of the other nodes, which has the lost one at this position.
+        for lost in 2..=20 {
+            let mut simulation = Simulation::new(20);
+            simulation.run(20_000, &[]);
+            simulation.run(1_000, &[lost]);
+            for count in &mut pings_by_second {
+                let pings = simulation.run(1_000, &[lost]);
+                *count += pings.iter().filter(|ping| ping.to == ip(lost)).count();
+            }
+        }
+        assert_eq!(pings_by_second, [2; 40]);
     }
 
     #[test]
