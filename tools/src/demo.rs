@@ -4,6 +4,7 @@
 
 use anyhow::{Context, Result};
 use futures::future::try_join_all;
+use serde_json::json;
 use std::net::IpAddr;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -17,6 +18,8 @@ use tests::dsr::{
 };
 use tests::e2e_hosts::{CLIENT, NODES};
 use tests::local::root;
+use tests::lost_nodes::recovery::{PROOF_TIME, pull_cable};
+use tests::lost_nodes::{await_all_answering, await_pod_of_each_node};
 use tests::segment::capture::Capture;
 use tests::segment::reachability::Reach;
 use tests::segment::{answering, curl};
@@ -82,8 +85,17 @@ async fn expose(story: &Story, cluster: &Cluster) -> Result<IpAddr> {
     story.chapter("A Service gets an address");
     let image = "--image=busybox:bed";
     story
-        .run(&["create", "deployment", NAME, image, "--replicas=2", "--", "sh", "-c", PAGE])
+        .run(&["create", "deployment", NAME, image, "--replicas=0", "--", "sh", "-c", PAGE])
         .await?;
+    let spread = json!({"spec": {"template": {"spec": {"topologySpreadConstraints": [{
+        "maxSkew": 1,
+        "topologyKey": "kubernetes.io/hostname",
+        "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": {"matchLabels": {"app": NAME}},
+    }]}}}});
+    let shown = format!("kubectl patch deployment {NAME} --patch ...   # a pod on each node");
+    story.run_as(&shown, &["patch", "deployment", NAME, "--patch", &spread.to_string()]).await?;
+    story.run(&["scale", "deployment", NAME, "--replicas=3"]).await?;
     story.run(&["rollout", "status", "deployment", NAME, "--timeout=60s"]).await?;
     let capture = Capture::start(&cluster.bed).await?;
     let lookout = TimelineRecorder::start(cluster, "default", NAME).await?;
@@ -118,18 +130,23 @@ async fn pull_the_cable(story: &Story, cluster: &Cluster, address: IpAddr) -> Re
             "{first} answered for {address}. It runs the API server, too, so the address was handed to {owner} first."
         );
     }
-    let mut reach = Reach::start(&cluster.bed, address, 80)?;
-    reach.first_answer(STEP_TIMEOUT).await?;
-    println!("{owner} answers for {address}. Its cable is pulled now.");
-    let mark = reach.mark();
-    let cable = cluster.bed.cut(&owner).await?;
+    await_pod_of_each_node(&cluster.bed, address).await?;
+    for node in NODES {
+        await_all_answering(&cluster.bed, node).await?;
+    }
+    println!("{owner} answers for {address}, and has one of the three pods.");
+    println!("Its cable is pulled now, and a client opens 100 connections a second.");
+    let (recovery, cable) = pull_cable(&cluster.bed, &owner, address, PROOF_TIME).await?;
     let next =
         cluster.await_holder(ANNOUNCER_LEASE, |holder| holder != owner, STEP_TIMEOUT).await?;
-    Reach::start(&cluster.bed, address, 80)?.first_answer(STEP_TIMEOUT).await?;
-    match reach.worst(mark) {
-        Duration::ZERO => println!("{next} answers now. The client saw no silence of 150 ms."),
-        silence => println!("{next} answers now. Nothing answered for {}.", written(silence)),
-    }
+    println!("{next} answers now, and avoids the pod on {owner}.");
+    println!(
+        "{} connections failed. After {}, all worked.",
+        recovery.failed,
+        written(recovery.after)
+    );
+    println!("What Kubernetes knows so far:");
+    println!("{}", story.kubectl(&["get", "node", &owner]).await?);
     cable.mend();
     println!("The cable is back in {owner}. Who answers for {address} on the network?");
     let nodes = answering(&cluster.bed, address).await?;

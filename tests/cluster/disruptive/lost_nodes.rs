@@ -2,16 +2,13 @@
 
 use anyhow::{Result, ensure};
 use serde_json::json;
-use std::collections::BTreeSet;
-use std::net::IpAddr;
 use tests::cluster::service::NewService;
 use tests::cluster::workspace::Workspace;
 use tests::cluster::{Cluster, LATER, wait};
 use tests::e2e_hosts::{NODES, authority};
 use tests::lan::{JUDGE, Lan};
-use tests::lost_nodes::{await_all_answering, await_avoided};
+use tests::lost_nodes::{await_all_answering, await_avoided, await_pod_of_each_node, count_pods};
 use tests::process::{kubectl, output, put_back, run};
-use tests::segment::curl;
 
 /// Exit status of curl after a timeout.
 const TIMED_OUT: i32 = 28;
@@ -51,15 +48,6 @@ impl Drop for ForwardDrop {
     }
 }
 
-/// Makes 30 connections, all of which have to work, and returns how many pods have answered.
-async fn count_pods(lan: &Lan, address: IpAddr) -> Result<usize> {
-    let mut pages = BTreeSet::new();
-    for _ in 0..30 {
-        pages.insert(curl(lan, address, 80).await?);
-    }
-    Ok(pages.len())
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn admitted_clients_reach_only_live_pods_through_a_forward_policy_of_drop() -> Result<()> {
     let cluster = Cluster::ready().await?;
@@ -84,11 +72,7 @@ async fn admitted_clients_reach_only_live_pods_through_a_forward_policy_of_drop(
     let lost = if owner == "n2" { "n3" } else { "n2" };
     let _policy = ForwardDrop::set(lan, &owner).await?;
     for &address in &addresses {
-        wait::answer("a page from each pod", LATER, || async {
-            ensure!(count_pods(lan, address).await? == 3, "one does not answer at {address}");
-            Ok(())
-        })
-        .await?;
+        await_pod_of_each_node(lan, address).await?;
     }
     for node in NODES {
         await_all_answering(lan, node).await?;

@@ -13,32 +13,16 @@ use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::api_uplink::Way;
 use tests::l2_cluster::objects::NAMESPACE;
 use tests::lan::{Lan, netns_socket};
-use tests::lost_nodes::{await_all_answering, await_avoided, nft};
+use tests::lost_nodes::{await_all_answering, await_avoided, mock_proxy_pages, nft};
 use tests::peers::backends::{Session, serve};
 use tests::wait::{self, SOON};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, UdpSocket};
-use tokio::task::JoinSet;
+use tokio::net::UdpSocket;
 use tokio::time::timeout;
 
 const ANNOUNCERS: [&str; 2] = ["n1", "n2"];
 const VIPS: [IpAddr; 2] = [ipv4(100), ipv6(100)];
 const PORT: u16 = 90;
 const POD_PORT: u16 = 9_000;
-
-async fn serve_proxy_pages(listener: TcpListener) {
-    while let Ok((mut stream, _)) = listener.accept().await {
-        let mut request = [0; 1_024];
-        let Ok(1..) = stream.read(&mut request).await else { continue };
-        let page = if request.starts_with(b"GET /proxyMode") {
-            "nftables"
-        } else {
-            r#"{"kubeproxy.config.k8s.io": {"NFTables": {"MasqueradeBit": 3}}}"#
-        };
-        let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{page}", page.len());
-        drop(stream.write_all(response.as_bytes()).await);
-    }
-}
 
 fn proxy_rules() -> String {
     let [v4, v6] = VIPS;
@@ -123,10 +107,8 @@ async fn lost_node_gets_no_new_traffic_and_keeps_its_tcp_connections() -> Result
         pods.push(serve(&segment, node, POD_PORT, node).await?);
     }
     create_slices(&segment).await?;
-    let mut proxies = JoinSet::new();
+    let _proxies = mock_proxy_pages(&segment)?;
     for node in ANNOUNCERS {
-        let listener = netns_socket::listen(&segment, node, "127.0.0.1:10249".parse()?)?;
-        proxies.spawn(serve_proxy_pages(listener));
         nft(&segment, node, &proxy_rules()).await?;
         segment.start_announcer(node, &[])?;
     }

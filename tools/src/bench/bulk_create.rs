@@ -79,8 +79,13 @@ impl Moments {
 impl BulkServices {
     /// Creates them all and waits until they stand.
     pub(crate) async fn gather(cluster: &Cluster, room: Room) -> Result<Self> {
+        Self::gather_in(Workspace::with_backend(cluster, "many").await?, room).await
+    }
+
+    /// The same for the backend `web` of `workspace`.
+    pub(crate) async fn gather_in(workspace: Workspace, room: Room) -> Result<Self> {
         println!("\ncreating {COUNT} Services at once");
-        let workspace = Workspace::with_backend(cluster, "many").await?;
+        let cluster = &workspace.cluster;
         let key = format!("cidr-{}", workspace.name);
         let pool = cluster.pool(&key, if room == Room::Before { POOL } else { "" }).await?;
         let capture = Capture::start(&cluster.bed).await?;

@@ -1,6 +1,6 @@
 //! `bench PART FILE`: measures one part of the benchmark, prints its tables, and writes them to FILE as JSON.
 //!
-//! tools/bench.sh lists the parts, and provides what each needs. `RUNS` sets the repetitions of `balancer`, `cables` and `services`.
+//! tools/bench.sh lists the parts, and provides what each needs. `RUNS` sets the repetitions of some.
 
 #![allow(clippy::print_stdout, reason = "tables are printed on standard output")]
 
@@ -15,6 +15,7 @@ mod dsr;
 mod egress;
 mod idle_footprint;
 mod large_cluster;
+mod lost_node;
 mod many_addresses;
 mod many_services;
 mod members;
@@ -76,6 +77,10 @@ async fn measure(part: &str, report: &mut Report) -> Result<()> {
         "pool-edit" => pool_edit::measure(report).await,
         "pool-failover" => pool_failover::measure(report).await,
         "services" => services(&Cluster::ready().await?, report).await,
+        "lost-node" => lost_node::measure(&Cluster::ready().await?, report).await,
+        "lost-many" => lost_node::measure_many(&Cluster::ready().await?, report).await,
+        "lost-processor" => lost_node::at_rest::measure_processor(report).await,
+        "lost-memory" => lost_node::at_rest::measure_memory(report).await,
         "dsr" => dsr::measure(&Cluster::ready().await?, report).await,
         "egress" => egress::measure(&Cluster::ready().await?, report).await,
         "cables" | "planned" | "connections" | "faults" => {
