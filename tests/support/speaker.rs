@@ -11,7 +11,6 @@ use tokio::process::Command;
 
 /// Where MetalLB runs.
 pub const NAMESPACE: &str = "metallb-system";
-pub(crate) const NAMESPACE: &str = "metallb-system";
 const MODULE: &str = "go.universe.tf/metallb";
 
 /// Returns the path of the program `name`, which is compiled once.

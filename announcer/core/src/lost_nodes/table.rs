@@ -21,7 +21,7 @@
 //! matches nothing goes on to kube-proxy. The elements of `vips` expire, so the rules end with the process.
 
 use crate::lost_nodes::planning::{PortRule, PortRules};
-use crate::wire::nftables::rule::{META_L4PROTO, Rule, TH_DPORT, daddr};
+use crate::wire::nftables::rule::{META_L4PROTO, META_MARK, Rule, TH_DPORT, daddr};
 use crate::wire::nftables::uapi::NF_INET_PRE_ROUTING;
 use crate::wire::nftables::{Batch, Element, ElementLifetime, KeyType, Set, protocol_number};
 use std::net::IpAddr;
@@ -105,7 +105,7 @@ fn endpoint_rules(rule: &PortRule, protocol: Protocol, mark: u32) -> Vec<Rule> {
         if left > 1 {
             choice = choice.one_in(left);
         }
-        rules.push(choice.add_mark(mark).dnat_to(*endpoint));
+        rules.push(choice.set_bits(META_MARK, mark, mark).dnat_to(*endpoint));
     }
     rules
 }

@@ -17,8 +17,7 @@ const PREREQUISITES: [(&str, &str); 10] = [
 ];
 
 /// Values by option name; of switches only those that are on by default.
-const EXAMPLE_VALUES: [(&str, &str); 77] = [
-const EXAMPLE_VALUES: [(&str, &str); 76] = [
+const EXAMPLE_VALUES: [(&str, &str); 78] = [
     ("address", "192.0.2.40"),
     ("dnsMode", "dual"),
     ("port", "7443"),

@@ -1,6 +1,6 @@
 //! MetalLB's speaker on each node of the cluster, with memberlist as in its default manifests.
 
-use crate::speaker::{self, NAMESPACE};
+use tests::speaker::{self, NAMESPACE};
 use anyhow::{Context, Result};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, Patch, PatchParams, PostParams};

@@ -64,7 +64,6 @@ pub(crate) const META_PKTTYPE: Field = field(Source::Meta(NFT_META_PKTTYPE));
 pub(crate) const META_PRIORITY: Field = field(Source::Meta(NFT_META_PRIORITY));
 pub(crate) const FIB_DADDR_TYPE: Field = field(Source::FibDaddrType);
 const CT_STATE: Field = field(Source::Ct(NFT_CT_STATE, None));
-const META_MARK: Field = field(Source::Meta(NFT_META_MARK));
 
 /// `ip daddr` or `ip6 daddr`.
 pub(crate) const fn daddr(family: Family) -> Field {
