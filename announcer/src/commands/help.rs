@@ -6,8 +6,8 @@ use crate::config::flags::{
 };
 use crate::config::{control_plane, process, services};
 use announcer_core::{
-    balancer, bgp, cloud, dhcp, dns, dsr, egress, election, forwarding, health, leases,
-    lost_nodes, pool_networks, port_filter, port_mapping, raft, vip,
+    balancer, bgp, cloud, dhcp, dns, dsr, egress, election, forwarding, health, leases, lost_nodes,
+    pool_networks, port_filter, port_mapping, raft, vip,
 };
 use types::help::{Example, OptionGroup, Page};
 use types::settings::Setting;

@@ -5,8 +5,8 @@
 
 use crate::config::{control_plane, process, services};
 use announcer_core::{
-    balancer, bgp, cloud, dhcp, dns, dsr, egress, election, forwarding, health, leases,
-    lost_nodes, pool_networks, port_filter, port_mapping, raft, vip,
+    balancer, bgp, cloud, dhcp, dns, dsr, egress, election, forwarding, health, leases, lost_nodes,
+    pool_networks, port_filter, port_mapping, raft, vip,
 };
 use types::join_settings;
 use types::settings::Setting;

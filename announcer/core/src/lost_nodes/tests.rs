@@ -20,6 +20,7 @@ use types::kubernetes::{
     EndpointAddresses, EndpointSlice, Ingress, Node, NodeHealth, NodeName, ObjectKey, Protocol,
     Service, ServicePort, TrafficPolicy,
 };
+use types::labels::Labels;
 use types::lost_nodes::{EndpointPort, PortName};
 use types::state_machine::{StateMachine, Time};
 
@@ -177,6 +178,7 @@ fn pings_need_a_service_and_begin_with_the_next_node() {
             name: name(number),
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
+            labels: Labels::default(),
             addresses: vec![IpAddr::from([198, 51, 100, number])],
         })
     };

@@ -13,7 +13,6 @@ use crate::model::vip_groups::{EligibleNodes, VipGroups};
 use crate::model::vlan::{Vlan, vlan_interface_name};
 use crate::pool_networks::plan::{GatewayNetwork, NetworkPlan, NetworkProblems, VlanSource};
 use ipnet::IpNet;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::address::{Family, Vip};
 
@@ -81,7 +80,7 @@ pub(crate) fn give_up_unrouted(groups: &mut Arc<VipGroups>, problems: &NetworkPr
     for group in Arc::make_mut(groups).values_mut() {
         let is_unusable = group.vips.iter().all(|vip| is_unrouted(*vip, problems));
         if is_unusable && !group.services.is_empty() && !group.vips.is_empty() {
-            Arc::make_mut(group).nodes = EligibleNodes::Only(BTreeMap::new());
+            Arc::make_mut(group).nodes = EligibleNodes::Only(Arc::default());
         }
     }
 }

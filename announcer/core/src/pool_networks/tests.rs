@@ -132,7 +132,7 @@ fn node_gives_up_only_groups_without_any_return_route() {
         give_up_unrouted(&mut groups, &problems);
         groups[&id].nodes.clone()
     };
-    assert_eq!(nodes_for("2001:db8::101"), EligibleNodes::Only(BTreeMap::new()));
+    assert_eq!(nodes_for("2001:db8::101"), EligibleNodes::Only(Arc::default()));
     assert_eq!(nodes_for("2001:db8::101,203.0.113.100"), EligibleNodes::All);
     assert_eq!(nodes_for("2001:db8::201"), EligibleNodes::All);
 }

@@ -1,6 +1,5 @@
 //! MetalLB's speaker on each node of the cluster, with memberlist as in its default manifests.
 
-use tests::speaker::{self, NAMESPACE};
 use anyhow::{Context, Result};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, Patch, PatchParams, PostParams};
@@ -13,6 +12,7 @@ use tests::e2e_hosts::{NODES, with_addresses};
 use tests::lan::Lan;
 use tests::process::{Running, kubectl, output};
 use tests::scratch::ScratchFolder;
+use tests::speaker::{self, NAMESPACE};
 
 /// A speaker repeats a failed join after a minute.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(90);
