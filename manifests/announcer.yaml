@@ -188,5 +188,5 @@ spec:
       - name: bgp-passwords
         secret:
           secretName: kube-vip-bgp
-          defaultMode: 0400
+          defaultMode: 256
           optional: true

@@ -454,7 +454,8 @@ fn volumes(options: &PodOptions, secret_source: SecretSource) -> (Lines, Lines) 
         && !is_password_directory_taken(&mounted)
     {
         mounts.push_str(&volume_mount("bgp-passwords", PASSWORD_DIRECTORY));
-        volumes.push_str(&format!("- name: bgp-passwords\n  secret:\n    secretName: {BGP_SECRET}\n    defaultMode: 0400\n    optional: true\n"));
+        // 256 is 0400, which tools with YAML 1.2 would read as a decimal number.
+        volumes.push_str(&format!("- name: bgp-passwords\n  secret:\n    secretName: {BGP_SECRET}\n    defaultMode: 256\n    optional: true\n"));
     }
     if mounts.is_empty() {
         return (mounts, volumes);
