@@ -106,8 +106,11 @@ fn group_follows_an_endpoint_that_its_owner_does_not_know() {
 }
 
 fn lose_bgp_session(network: &mut SimulatedNetwork, node: usize) {
-    network.set_desired(node, |desired| desired.health.lacks_only_bgp = true);
-    set_access(network, node, Access::Lost);
+    network.set_desired(node, |desired| {
+        desired.health.lacks_only_bgp = true;
+        desired.health.services_access = Access::Lost;
+    });
+    network.run(MS * 300);
 }
 
 #[test]

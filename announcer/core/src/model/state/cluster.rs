@@ -280,13 +280,13 @@ impl Cluster {
             }
             ClusterEvent::LostNodesChanged(nodes) => self.set_lost_nodes(nodes),
             ClusterEvent::PoolsChanged(data) => self.update_pools(data.as_ref()),
-            ClusterEvent::PoolsRequested => self.await_pools(),
+            ClusterEvent::PoolsRequested => self.wait_for_pools(),
             ClusterEvent::PoolsForbidden => self.forbid_pools(),
             ClusterEvent::Reserved(event) => self.addresses.apply(event, self.follows_status),
         }
     }
 
-    fn await_pools(&mut self) -> Affected {
+    fn wait_for_pools(&mut self) -> Affected {
         if self.pools.has_answer() {
             return Affected::Nothing;
         }
