@@ -41,6 +41,9 @@ async fn address_is_left_to_an_old_node_until_its_upgrade() -> Result<()> {
     wait_for_only_owner(&segment, address, "n1").await?;
 
     segment.announcer("n1")?.kill().await?;
+    // Until its fence closes, the kernel of n1 answers, and a new process there may keep the address (E35).
+    wait_for_only_owner(&segment, address, "n2").await?;
     segment.start_announcer("n1", &[HELLOS, GROUP_BY_ADDRESS])?;
+    segment.settled().await?;
     wait_for_only_owner(&segment, address, "n2").await
 }
