@@ -43,7 +43,7 @@ pub(super) async fn follow_files(
 
 /// Returns the password in the file `name`. An error never has the contents.
 fn read_password(directory: &Path, name: &str) -> Result<Password, String> {
-    // Whoever edits the ConfigMap must not get packets signed with another file of the pod.
+    // Reject path traversal: the name comes from the ConfigMap, and must not select other files of the pod.
     if name.contains('/') || name.starts_with("..") {
         return Err(format!("{name:?} is not the name of an entry of a Secret"));
     }

@@ -392,7 +392,7 @@ pub(super) fn rbac_options(daemon_config: &DaemonConfig, scope: RbacScope) -> Rb
     let control_plane = config.control_plane.as_ref().map(|control_plane| &control_plane.lease);
     let leases = services.into_iter().chain(control_plane).map(|lease| lease.namespace.to_string());
     let annotations = |bgp: &BgpConfig| matches!(bgp.peers, PeerSource::Annotations(_));
-    // Whoever installs into one namespace may be unable to grant a right in another.
+    // A namespaced installation may lack the permission to create a Role in another namespace.
     let is_in_scope = match &scope {
         RbacScope::Cluster => true,
         RbacScope::Role(namespace) | RbacScope::RoleBinding(namespace) => {

@@ -238,7 +238,7 @@ fn read_bfd(fields: &KnownFields<'_>) -> Result<Option<PeerBfd>, String> {
     let transmit = fields.get("bfd-transmit-interval", parse_bfd_interval)?;
     let receive = fields.get("bfd-receive-interval", parse_bfd_interval)?;
     let multiplier = fields.number("bfd-detect-multiplier", NonZeroU8::MIN..=NonZeroU8::MAX)?;
-    // Whoever sets a timer expects BFD to run.
+    // A BFD timer has no effect without BFD, so setting one enables BFD unless `bfd` is false.
     let has_timer = transmit.is_some() || receive.is_some() || multiplier.is_some();
     if !fields.get("bfd", parse_bool)?.unwrap_or(has_timer) {
         return Ok(None);
