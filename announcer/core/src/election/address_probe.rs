@@ -535,7 +535,7 @@ impl AddressProbe {
             (Round::Host(_), Some(rival @ Responder::Rival(_))) => {
                 self.begin(Round::Nobody(rival), now);
             }
-            // A switch is, and nothing else can show whether the member has the address.
+            // A switch answers for the member, and without a ping nothing shows whether the member has the address.
             (Round::Nobody(Responder::Rival(mac)), Some(_)) if context.ping(vip, mac).is_none() => {
                 return true;
             }

@@ -177,7 +177,7 @@ impl Detector {
         let others = self.targets.iter().filter(|target| target.liveness != Liveness::Unknown);
         let nodes = others.count() + 1;
         let silent = self.targets.iter().filter(|target| target.seems_lost()).count();
-        // The fault is probably here then, and the few pods that are left could not carry the load.
+        // If most nodes are silent, this node is probably cut off. The few remaining pods could not carry the load either.
         if silent * 2 > nodes {
             for target in self.targets.iter_mut().filter(|target| target.seems_lost()) {
                 target.liveness = Liveness::Unknown;

@@ -123,7 +123,7 @@ impl Candidates {
 
 /// Returns those of `nodes` that are `allowed`, with the health that they have there.
 fn intersection(nodes: &EligibleNodes, allowed: &BTreeSet<NodeName>) -> EligibleNodes {
-    // The nodes of pods are few, and a pool may have thousands.
+    // Iterate over the smaller set: few nodes have pods of a Service, but a pool may select thousands.
     if let EligibleNodes::Only(nodes) = nodes {
         let mut nodes = BTreeMap::clone(nodes);
         nodes.retain(|node, _| allowed.contains(node));
@@ -191,7 +191,7 @@ fn nodes_in_subnet(
     let cluster = &state.cluster;
     let once_heard = cluster.once_heard_nodes();
     let nodes = cluster.subnets.nodes_in(subnet, scope);
-    // On this segment, hellos tell it sooner than Leases.
+    // On this segment, hellos show a stopped process sooner than its Lease does.
     let are_all_silent =
         nodes.iter().all(|node| once_heard.contains(*node) && !cluster.is_heard(node));
     if are_all_silent || !cluster.subnets.is_live(subnet, scope) {
