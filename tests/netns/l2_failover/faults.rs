@@ -138,14 +138,18 @@ async fn restarting_owner_keeps_its_addresses() -> Result<()> {
 async fn address_stays_without_api_server() -> Result<()> {
     let (segment, watch) = stage_on(BareSegment::with_slow_hellos(3).await?).await?;
     let owner = watch.steady(Duration::from_secs(1)).await?;
-    let mark = watch.mark();
+    // The recorder has to be the only one that probes the addresses.
+    drop(watch);
     let recorder = AddressRecorder::start(&segment, &[ipv4(100), ipv6(100)]).await?;
     segment.api_way_of_all(Way::Silent).await?;
     tokio::time::sleep(FAULT).await;
     segment.api_way_of_all(Way::Open).await?;
-    ensure!(watch.steady(Duration::from_secs(2)).await? == owner, "{owner} lost it");
-    let verdict = watch.since(&mark);
-    println!("away: {verdict:?}");
-    ensure!(verdict.moves == 0, "{} moves", verdict.moves);
-    recorder.finish().await?.iter().try_for_each(|history| history.ensure_served(0))
+    // The return of the API server must not move the addresses either.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    segment.settled().await?;
+    for history in recorder.finish().await? {
+        history.ensure_served(0)?;
+        ensure!(history.holders == [[owner.clone()].into()], "{owner} lost it: {history:?}");
+    }
+    Ok(())
 }

@@ -76,6 +76,9 @@ pub async fn only_holder(lan: &Lan, address: IpAddr) -> Result<String> {
 impl AddressRecorder {
     /// Starts to observe `addresses`, and returns when nothing can be missed any more.
     ///
+    /// No other probe of these addresses may be running: tcpdump drops packets while it installs its filter, and a dropped
+    /// reply would count as a lost one.
+    ///
     /// # Errors
     /// One is not on exactly one node, or does not answer.
     pub async fn start(lan: &Lan, addresses: &[IpAddr]) -> Result<Self> {
