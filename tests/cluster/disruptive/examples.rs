@@ -46,7 +46,7 @@ impl Example {
         std::os::unix::fs::symlink(root().join("manifests"), copy.join("manifests"))?;
         let example = Self {
             _pools: cluster.without_pools().await?,
-            workspace: Workspace { cluster: cluster.clone(), name: namespace.to_owned() },
+            workspace: Workspace::named(cluster, namespace).await?,
         };
         let path = copy.join("examples").join(name);
         let flag = if path.is_dir() { "-k" } else { "-f" };

@@ -108,7 +108,7 @@ async fn start_bird(lan: &Lan, host: &str, own_as: u32, node: &str) -> Result<Ro
 /// Applies an example with a field manager of its own, so that the ConfigMap keeps the keys of the other one.
 async fn apply_example(cluster: &Cluster, name: &str) -> Result<Workspace> {
     let file = ScratchFile::with(&adapted(&root().join(format!("examples/{name}.yaml")))?)?;
-    let workspace = Workspace { cluster: cluster.clone(), name: format!("example-{name}") };
+    let workspace = Workspace::named(cluster, &format!("example-{name}")).await?;
     let mut command = kubectl(&["apply", "--server-side", "--field-manager", name, "-f"]);
     command.arg(file.path());
     output(command).await?;

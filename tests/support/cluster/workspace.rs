@@ -3,7 +3,7 @@
 use super::service::{BACKEND_PORT, ECHO_PORT, NewService, TestService};
 use super::{Cluster, LATER, merge, wait};
 use crate::process::put_back;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Namespace, Pod, Service};
 use kube::api::{Api, ListParams, PostParams};
@@ -38,7 +38,21 @@ impl Workspace {
         Ok(Self { cluster: cluster.clone(), name })
     }
 
-    /// The same with a backend, `web`, of two pods that are ready.
+    /// The namespace `name`, which the caller creates. Waits until the one that an earlier test has deleted is gone.
+    ///
+    /// # Errors
+    /// It stays.
+    pub async fn named(cluster: &Cluster, name: &str) -> Result<Self> {
+        let namespaces: Api<Namespace> = Api::all(cluster.client.clone());
+        wait::answer(&format!("the removal of the namespace {name}"), LATER, || async {
+            ensure!(namespaces.get_opt(name).await?.is_none(), "it still exists");
+            Ok(())
+        })
+        .await?;
+        Ok(Self { cluster: cluster.clone(), name: name.to_owned() })
+    }
+
+    /// A new namespace with a backend, `web`, of two pods that are ready.
     ///
     /// # Errors
     /// The API server refuses, or the pods do not start.
