@@ -7,6 +7,7 @@ use crate::wait::{self, SOON};
 use announcer_core::model::hello::Epoch;
 use announcer_core::status::{Status, VipGroupStatus};
 use anyhow::{Context, Result, bail, ensure};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::MetadataExt;
@@ -51,14 +52,22 @@ impl Lan {
         }
         wait::answer("the nodes to settle", SOON, || async {
             let mut clusters: BTreeMap<_, Vec<Status>> = BTreeMap::new();
+            let mut known_services = BTreeMap::new();
             for process in self.processes()? {
-                let status = self.status_at(&process.node, process.status_port).await?;
+                let page = self.page(&process.node, process.status_port, "/status").await?;
+                let status = parse_status(&process.node, &page)?;
                 // The status does not tell such an address from one that is routed, or left to a foreign host.
                 let readiness = self.page(&process.node, process.status_port, "/readyz").await?;
                 ensure!(!readiness.contains("not configured yet"), "{}: {readiness}", process.node);
                 // The second process of an instance on a node adds `+2` to its name.
                 let instance = status.instance.split('+').next().unwrap_or_default().to_owned();
                 let cluster = (process.kubeconfig, process.status_port, instance);
+                // The status of 0.1.0 has no list of Services.
+                if serde_json::from_str::<Value>(&page)?.get("services").is_some() {
+                    let names = service_names(&status);
+                    let first = known_services.entry(cluster.clone()).or_insert(names.clone());
+                    ensure!(*first == names, "{} knows other Services than the rest", status.node);
+                }
                 clusters.entry(cluster).or_default().push(status);
             }
             clusters.values().try_for_each(|statuses| check(statuses))
@@ -81,7 +90,7 @@ impl Lan {
     /// # Errors
     /// None answers at the default port.
     pub async fn status_of(&self, node: &str) -> Result<Status> {
-        self.status_at(node, DEFAULT_STATUS_PORT).await
+        parse_status(node, &self.page(node, DEFAULT_STATUS_PORT, "/status").await?)
     }
 
     /// Its metrics.
@@ -90,11 +99,6 @@ impl Lan {
     /// None answers at the default port.
     pub async fn metrics_of(&self, node: &str) -> Result<String> {
         self.page(node, DEFAULT_STATUS_PORT, "/metrics").await
-    }
-
-    async fn status_at(&self, node: &str, port: u16) -> Result<Status> {
-        let page = self.page(node, port, "/status").await?;
-        serde_json::from_str(&page).with_context(|| format!("no status of {node}: {page}"))
     }
 
     async fn page(&self, node: &str, port: u16, path: &str) -> Result<String> {
@@ -150,6 +154,10 @@ impl Lan {
     }
 }
 
+fn parse_status(node: &str, page: &str) -> Result<Status> {
+    serde_json::from_str(page).with_context(|| format!("no status of {node}: {page}"))
+}
+
 /// Says what is not settled among processes that share their addresses.
 fn check(statuses: &[Status]) -> Result<()> {
     let mut groups: BTreeMap<&str, Vec<(&Status, &VipGroupStatus)>> = BTreeMap::new();
@@ -162,10 +170,6 @@ fn check(statuses: &[Status]) -> Result<()> {
             let is_starting = service.cause.as_deref() == Some("starting");
             ensure!(!is_starting, "{node} has not planned {} yet", service.service);
         }
-        for other in statuses {
-            let is_same = service_names(status).eq(service_names(other));
-            ensure!(is_same, "{node} and {} know different Services", other.node);
-        }
         for group in status.groups.iter().filter(|group| !group.addresses.is_empty()) {
             groups.entry(&group.group).or_default().push((status, group));
         }
@@ -176,8 +180,8 @@ fn check(statuses: &[Status]) -> Result<()> {
     Ok(())
 }
 
-fn service_names(status: &Status) -> impl Iterator<Item = &String> {
-    status.services.iter().map(|service| &service.service)
+fn service_names(status: &Status) -> Vec<String> {
+    status.services.iter().map(|service| service.service.clone()).collect()
 }
 
 /// The same for one group, as each process sees it.
