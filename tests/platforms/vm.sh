@@ -37,8 +37,9 @@ make_initrd() {
   {
     printf '%s\n' '#!/bin/busybox sh' '/bin/busybox --install -s /bin'
     while read -r module; do cp "$module" "$root/" && echo "insmod /${module##*/}"; done <"$WORK/modules"
+    # The kernel clears buffers of `msize` for each request. With large ones, each start of a program takes a tenth of a second.
     cat <<INIT
-mount -t 9p -o ro,trans=virtio,version=9p2000.L,cache=loose,msize=512000 host /lower
+mount -t 9p -o ro,trans=virtio,version=9p2000.L,cache=loose,msize=16384 host /lower
 mount -t tmpfs none /memory
 mkdir /memory/upper /memory/work
 mount -t overlay -o lowerdir=/lower,upperdir=/memory/upper,workdir=/memory/work none /new
