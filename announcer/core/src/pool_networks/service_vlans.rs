@@ -55,12 +55,13 @@ impl ServiceVlans {
             ));
         }
         let may_choose = match &cluster.tenant_rules {
-            TenantRules::Off => true,
+            // Without pools, the tenant rules withhold a Service that names an interface. If the VLAN were ignored instead, the
+            // Service would appear on the network of the nodes.
+            TenantRules::Off | TenantRules::Unreadable(_) | TenantRules::WithoutPools => true,
             TenantRules::WithPools(pools) => {
                 pools.options.allows(namespace, Feature::Interface)
                     || pools.options.interface(namespace) == Some(vlan.name().0.as_str())
             }
-            TenantRules::Unreadable(_) | TenantRules::WithoutPools => false,
         };
         if !may_choose {
             return Err(format!(
