@@ -10,6 +10,7 @@ use anyhow::{Context, Result};
 use serde_json::json;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use tests::cluster::{LATER, SOON, wait};
+use tests::e2e_hosts::{ipv4, ipv6};
 use tests::l2_cluster::BareSegment;
 use tests::lan::netns_socket;
 use tests::segment::echo_clients::ECHO;
@@ -131,10 +132,43 @@ async fn return_traffic_leaves_by_the_gateway_until_the_pool_is_removed() -> Res
     assert_rules_expire(&shell(&segment, "n1", "nft list ruleset").await?);
     segment.api.set_pools(&json!(null)).await?;
     segment.start_announcers(&[])?;
-    let other = segment.expose("other", &[tests::e2e_hosts::ipv4(100)], segment.nodes()).await?;
+    let other = segment.expose("other", &[ipv4(100)], segment.nodes()).await?;
     other.address().await?;
     assert_eq!(shell(&segment, "n1", SHOW).await?, shown);
 
     segment.api.set_pools(&json!({"range-global": "198.18.0.100-198.18.0.110"})).await?;
     await_kernel(&segment, "the removal", &NOTHING).await
+}
+
+/// The client is a second router on the segment of the nodes. The judge stands for a pod on another node.
+#[tokio::test]
+async fn answers_from_other_nodes_leave_by_a_gateway_on_the_default_interface() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(1).await?;
+    shell(&segment, "client", &CLIENT_SETUP.replace("to-n1", "eth0")).await?;
+    succeeds(&segment, "client", &CLIENT_ROUTES.replace("to-n1", "eth0")).await?;
+    let node_setup = format!(
+        "set -e
+        sysctl -qw net.ipv4.conf.all.rp_filter=1 net.ipv4.conf.all.src_valid_mark=1
+        nft 'table inet host {{
+          chain services {{ type nat hook prerouting priority dstnat
+            ip daddr 203.0.113.100 tcp dport 8 dnat ip to {}
+            ip6 daddr 2001:db8:2::100 tcp dport 8 dnat ip6 to {}
+          }}
+          chain sources {{ type nat hook postrouting priority srcnat
+            ct status dnat masquerade
+          }}
+        }}'",
+        ipv4(251),
+        ipv6(251)
+    );
+    shell(&segment, "n1", &node_setup).await?;
+    let everywhere = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), POD_PORT);
+    let _server = netns_socket::listen(&segment, "judge", everywhere)?;
+
+    let pool = POOL.replace("interface: to-client\n", "");
+    segment.api.set_pools(&json!({"pool-dmz": pool})).await?;
+    segment.start_announcers(&[])?;
+    let vips: [IpAddr; 2] = [VIPS[0].parse()?, VIPS[1].parse()?];
+    segment.expose("web", &vips, segment.nodes()).await?;
+    await_answers(&segment, &vips).await
 }

@@ -58,8 +58,11 @@ fn vlan_outlives_a_restart_and_goes_with_its_pool() {
     let mut plan = plan_with(&["eth0.200", "eth0.300"]);
     let interface = InterfaceName("eth0.200".to_owned());
     plan.without_ipv4.insert(interface.clone());
-    let network =
-        GatewayNetwork { interface, gateways: ["203.0.113.1/24".parse().unwrap()].into() };
+    let network = GatewayNetwork {
+        interface,
+        gateways: ["203.0.113.1/24".parse().unwrap()].into(),
+        carries_node_traffic: false,
+    };
     plan.gateways.insert(network, vec!["203.0.113.96/28".parse().unwrap()]);
     assert_eq!(start_with(&segment, "svc", &plan), NetworkProblems::default());
     let index = segment.node.index("eth0.200");

@@ -59,6 +59,7 @@ const RTA_TABLE: u16 = 15;
 const FRA_IIFNAME: u16 = 3;
 const FRA_PRIORITY: u16 = 6;
 const FRA_FWMARK: u16 = 10;
+const FRA_SUPPRESS_PREFIXLEN: u16 = 14;
 const FRA_TABLE: u16 = 15;
 const FRA_FWMASK: u16 = 16;
 const FRA_PROTOCOL: u16 = 21;
@@ -220,6 +221,9 @@ impl Request {
         if let Some(interface) = &rule.interface {
             attributes = attributes.string(FRA_IIFNAME, &interface.0);
         }
+        if rule.skips_default_route {
+            attributes = attributes.bytes(FRA_SUPPRESS_PREFIXLEN, &0_u32.to_ne_bytes());
+        }
         Self::new(kind, flags, header.concat(), attributes)
     }
 
@@ -356,6 +360,7 @@ pub fn decode_rule(body: &[u8]) -> Option<RoutingRule> {
             value: u32_attribute(attributes, FRA_FWMARK)?,
             mask: u32_attribute(attributes, FRA_FWMASK)?,
         },
+        skips_default_route: u32_attribute(attributes, FRA_SUPPRESS_PREFIXLEN) == Some(0),
     };
     if u32_attribute(attributes, FRA_PRIORITY)? != priority(&rule) {
         return None;

@@ -57,6 +57,8 @@ pub struct GatewayNetwork {
     pub interface: InterfaceName,
     /// At most one for each family, with the prefix length of its subnet.
     pub gateways: BTreeSet<IpNet>,
+    /// The interface also leads to the other nodes, so the answers of their pods may arrive on it.
+    pub carries_node_traffic: bool,
 }
 
 impl GatewayNetwork {

@@ -33,7 +33,7 @@ pub(crate) fn plan(state: &State, config: &Config) -> NetworkPlan {
         if is_selected.is_none() {
             plan.knows_all_pools = false;
         } else if let Ok(parent) = resolver.pool_parent(pool) {
-            add_pool(&mut plan, pool, &parent.name, state);
+            add_pool(&mut plan, pool, &parent.name, state, config);
         }
     }
     plan
@@ -43,7 +43,13 @@ fn has_own_network(pool: &AnnouncedPool) -> bool {
     pool.announcement.vlan.is_some() || !pool.announcement.gateways.is_empty()
 }
 
-fn add_pool(plan: &mut NetworkPlan, pool: &AnnouncedPool, parent: &InterfaceName, state: &State) {
+fn add_pool(
+    plan: &mut NetworkPlan,
+    pool: &AnnouncedPool,
+    parent: &InterfaceName,
+    state: &State,
+    config: &Config,
+) {
     if let Some(id) = pool.announcement.vlan {
         plan.vlans.insert(Vlan { parent: parent.clone(), id }, VlanSource::Pool);
     }
@@ -55,8 +61,18 @@ fn add_pool(plan: &mut NetworkPlan, pool: &AnnouncedPool, parent: &InterfaceName
         plan.without_ipv4.insert(interface.clone());
     }
     let gateways = pool.announcement.gateways.iter().copied().collect();
-    let prefixes = plan.gateways.entry(GatewayNetwork { interface, gateways }).or_default();
-    prefixes.extend(&pool.prefixes);
+    let carries_node_traffic = carries_node_traffic(&interface, state, config);
+    let network = GatewayNetwork { interface, gateways, carries_node_traffic };
+    plan.gateways.entry(network).or_default().extend(&pool.prefixes);
+}
+
+/// Returns whether `interface` has the default route, or an address of this Node.
+fn carries_node_traffic(interface: &InterfaceName, state: &State, config: &Config) -> bool {
+    if state.network.default_interface() == Some(interface) {
+        return true;
+    }
+    let Some(node) = state.cluster.node(&config.node) else { return false };
+    node.addresses.iter().any(|ip| state.network.has_host_address(interface, *ip))
 }
 
 /// Returns the name of the interface of `pool`, which need not exist yet.

@@ -49,6 +49,8 @@ pub struct RoutingRule {
     /// The table to look up.
     pub table: u32,
     pub(super) mark: Mark,
+    /// `suppress_prefixlength 0`.
+    pub(super) skips_default_route: bool,
 }
 
 /// A route in the table of a network.
@@ -139,11 +141,25 @@ impl Numbering {
         let mut rules = Vec::new();
         for gateway in &network.gateways {
             let family = Family::of(gateway.addr());
-            rules.push(RoutingRule { family, interface: None, table: self.table(number), mark });
+            rules.push(RoutingRule {
+                family,
+                interface: None,
+                table: self.table(number),
+                mark,
+                skips_default_route: false,
+            });
             // The reverse-path test of an answer is a lookup from this interface. With `src_valid_mark` it has the mark, and
             // must still find the pod.
             let interface = Some(network.interface.clone());
-            rules.push(RoutingRule { family, interface, table: MAIN_TABLE, mark });
+            // An answer from another node would match this rule, too, and must not leave by the node's default gateway.
+            let skips_default_route = network.carries_node_traffic;
+            rules.push(RoutingRule {
+                family,
+                interface,
+                table: MAIN_TABLE,
+                mark,
+                skips_default_route,
+            });
         }
         rules
     }

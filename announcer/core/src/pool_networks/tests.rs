@@ -22,7 +22,11 @@ fn numbering(instance: &str) -> Numbering {
 
 fn network(interface: &str, gateways: &str) -> GatewayNetwork {
     let gateways = gateways.split(',').map(|gateway| gateway.parse().unwrap()).collect();
-    GatewayNetwork { interface: InterfaceName(interface.to_owned()), gateways }
+    GatewayNetwork {
+        interface: InterfaceName(interface.to_owned()),
+        gateways,
+        carries_node_traffic: interface == "eth0",
+    }
 }
 
 /// Returns a kernel in which each instance has installed a network under a number.
@@ -101,7 +105,7 @@ fn eighth_network_displaces_no_other() {
 
 #[test]
 fn rules_and_routes_are_decoded_as_they_were_encoded() {
-    let kernel = kernel_with(&[("svc", 1, &network("eth1", "203.0.113.1/24,2001:db8::1/64"))]);
+    let kernel = kernel_with(&[("svc", 1, &network("eth0", "203.0.113.1/24,2001:db8::1/64"))]);
     assert_eq!((kernel.rules.len(), kernel.routes.len()), (4, 4));
     for rule in kernel.rules {
         let message = Request::add_rule(&rule).encode(1);
