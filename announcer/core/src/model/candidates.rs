@@ -80,7 +80,7 @@ impl Candidates {
             }
         }
         if let Some((subnet, scope)) = subnet
-            && let Some(nodes) = nodes_in_subnet(subnet, scope, state)
+            && let Some(nodes) = nodes_in_subnet(subnet, scope, state, config)
         {
             conditions.push((Condition::Subnet(subnet), nodes));
         }
@@ -187,13 +187,20 @@ fn nodes_in_subnet(
     subnet: IpNet,
     scope: &SubnetScope,
     state: &State,
+    config: &Config,
 ) -> Option<BTreeSet<NodeName>> {
     let cluster = &state.cluster;
     let once_heard = cluster.once_heard_nodes();
     let nodes = cluster.subnets.nodes_in(subnet, scope);
     // On this segment, hellos show a stopped process sooner than its Lease does.
-    let are_all_silent =
-        nodes.iter().all(|node| once_heard.contains(*node) && !cluster.is_heard(node));
+    let is_on_this_segment = nodes.iter().any(|node| once_heard.contains(*node));
+    let are_all_silent = nodes.iter().all(|node| {
+        if **node == config.node || cluster.is_heard(node) {
+            return false;
+        }
+        // The Lease of a removed node stays, and must not delay a failover.
+        once_heard.contains(*node) || (is_on_this_segment && cluster.is_unknown_node(node))
+    });
     if are_all_silent || !cluster.subnets.is_live(subnet, scope) {
         return None;
     }

@@ -1,7 +1,8 @@
 why: >-
   With all nodes in one subnet nothing changes (step 1). With two subnets each has a group, and an address in neither stays
   in the default group; n3 is heard and has published nothing (step 2). When kube-vip is gone from a subnet, its group keeps
-  its name and is open to all nodes: by the Leases (step 3), or by hellos on this segment (step 4).
+  its name and is open to all nodes: by the Leases (step 3), or by hellos on this segment (step 4), also beside the
+  Lease of a removed node (step 5).
 steps:
   - given:
       - kind: Service
@@ -37,5 +38,9 @@ steps:
       - {kind: Node, metadata: {name: n3, labels: {rack: b}}}
       - {subnets: {nodes: {n1: 192.0.2.0/24, n2: 192.0.2.0/24, n3: 198.51.100.0/24}}}
       - {heard: [n2]}
+    plan:
+      candidates: {"default@in:192.0.2.0/24": {n1: healthy, n2: healthy}}
+  - given:
+      - {subnets: {nodes: {n1: 192.0.2.0/24, n2: 192.0.2.0/24, n3: 198.51.100.0/24, removed: 198.51.100.0/24}}}
     plan:
       candidates: {"default@in:192.0.2.0/24": {n1: healthy, n2: healthy}}
