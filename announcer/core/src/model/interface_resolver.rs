@@ -158,7 +158,11 @@ impl<'a> InterfaceResolver<'a> {
                 (Some(PoolInterface::FirstOf(names)), None) => {
                     SubnetScope::Named(names.iter().cloned().map(InterfaceName).collect())
                 }
-                // The name of a VLAN interface differs from node to node.
+                (Some(PoolInterface::FirstOf(names)), Some(id)) => {
+                    let parents = names.iter().cloned().map(InterfaceName);
+                    SubnetScope::Named(parents.map(|name| vlan_interface_name(&name, id)).collect())
+                }
+                // The name of the interface differs from node to node.
                 _ => SubnetScope::Any,
             };
         }
