@@ -20,6 +20,8 @@ const MAX_UNANSWERED_WITHOUT_HELLOS: u8 = 3;
 const TURN_INTERVAL: Duration = Duration::from_millis(500);
 /// Time between two pings to any of the other nodes. Each may make the kernel send ARP requests, which switches limit.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
+/// Time for which a loss counts together with later ones. A node may stay switched off for days.
+const RECENT_LOSS: Duration = Duration::from_secs(120);
 
 /// The nodes to ping, in the order of their first ping.
 pub type Targets = Vec<(NodeName, IpAddr)>;
@@ -69,6 +71,8 @@ struct Target {
     liveness: Liveness,
     /// Earliest time of its next ping outside the rounds.
     turn_at: Time,
+    /// When it was last found to be lost.
+    lost_at: Time,
     unanswered: u8,
     max_unanswered: u8,
 }
@@ -80,6 +84,7 @@ impl Target {
             ip,
             liveness: Liveness::Unknown,
             turn_at: Time::START,
+            lost_at: Time::START,
             unanswered: 0,
             max_unanswered: MAX_UNANSWERED,
         }
@@ -93,8 +98,16 @@ impl Target {
         self.liveness == Liveness::Answering && self.unanswered > 0
     }
 
-    fn seems_lost(&self) -> bool {
-        self.liveness != Liveness::Unknown && self.unanswered >= MAX_UNANSWERED_WITHOUT_HELLOS
+    fn has_answered_recently(&self, now: Time) -> bool {
+        match self.liveness {
+            Liveness::Unknown => false,
+            Liveness::Answering => true,
+            Liveness::Lost => now < self.lost_at + RECENT_LOSS,
+        }
+    }
+
+    fn seems_lost(&self, now: Time) -> bool {
+        self.has_answered_recently(now) && self.unanswered >= MAX_UNANSWERED_WITHOUT_HELLOS
     }
 
     fn ping(&mut self) -> Ping {
@@ -165,6 +178,7 @@ impl Detector {
         for (position, target) in (0_u32..).zip(&mut self.targets) {
             if target.is_awaited() && target.unanswered >= target.max_unanswered {
                 target.liveness = Liveness::Lost;
+                target.lost_at = now;
                 // It has another position in the list of each node, so they take turns.
                 target.turn_at = now + TURN_INTERVAL * position;
                 has_new_loss = true;
@@ -174,12 +188,12 @@ impl Detector {
             return;
         }
         self.has_changed = true;
-        let others = self.targets.iter().filter(|target| target.liveness != Liveness::Unknown);
+        let others = self.targets.iter().filter(|target| target.has_answered_recently(now));
         let nodes = others.count() + 1;
-        let silent = self.targets.iter().filter(|target| target.seems_lost()).count();
+        let silent = self.targets.iter().filter(|target| target.seems_lost(now)).count();
         // If most nodes are silent, this node is probably cut off. The few remaining pods could not carry the load either.
         if silent * 2 > nodes {
-            for target in self.targets.iter_mut().filter(|target| target.seems_lost()) {
+            for target in self.targets.iter_mut().filter(|target| target.seems_lost(now)) {
                 target.liveness = Liveness::Unknown;
             }
         }
@@ -339,6 +353,17 @@ mod tests {
             assert!(simulation.result.lost.is_empty());
         }
         assert_eq!(simulation.result.answering.len(), 4);
+    }
+
+    #[test]
+    fn only_recent_losses_count_as_most_nodes() {
+        for (millis_between, lost) in [(10_000, 0), (130_000, 3)] {
+            let mut simulation = Simulation::new(5);
+            simulation.run(5_000, &[]);
+            simulation.run(millis_between, &[4, 5]);
+            simulation.run(1_000, &[3, 4, 5]);
+            assert_eq!(simulation.result.lost.len(), lost);
+        }
     }
 
     #[test]
