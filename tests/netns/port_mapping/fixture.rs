@@ -94,6 +94,20 @@ pub(crate) async fn await_record(service: &TestService, record: &str) -> Result<
     service.becomes(&format!("the record {record:?}"), SOON, found).await
 }
 
+/// Waits until the Service records these mappings and has a public address, and returns its status. The record of a new Service can
+/// come one write earlier, because kube-vip adds the public address only after it has seen that the API server keeps `ipMode`.
+pub(crate) async fn await_public_status(
+    service: &TestService,
+    record: &str,
+) -> Result<Vec<String>> {
+    await_record(service, record).await?;
+    let found = |service: &Service| {
+        let status = ingress(service);
+        status.iter().any(|entry| entry.contains("Proxy")).then_some(status)
+    };
+    service.becomes("a public address in the status", SOON, found).await
+}
+
 /// Checks that the first Warning with `reason` contains `text`.
 pub(crate) async fn await_warning(service: &TestService, reason: &str, text: &str) -> Result<()> {
     let event = service.event(reason, SOON).await?;

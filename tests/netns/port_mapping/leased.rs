@@ -1,6 +1,6 @@
 //! One router that leases the address and forwards its port.
 
-use crate::port_mapping::fixture::{ENABLED, Home, PUBLIC, await_record};
+use crate::port_mapping::fixture::{ENABLED, Home, PUBLIC, await_public_status};
 use announcer_core::port_mapping::record::Method;
 use anyhow::Result;
 use serde_json::json;
@@ -13,7 +13,7 @@ async fn mapping_is_removed_before_dhcp_lease_is_released() -> Result<()> {
     let server = DhcpServer::dnsmasq(&home.segment, 100..=100, "--no-ping").await?;
     home.segment.start_announcers(&ENABLED)?;
     let web = home.expose("web", &["0.0.0.0".parse()?], &[80], json!({})).await?;
-    let status = await_record(&web, "198.18.0.100:80/TCP UPnP 80").await?;
+    let status = await_public_status(&web, "198.18.0.100:80/TCP UPnP 80").await?;
     assert_eq!(status, ["198.18.0.100 VIP [80]", "11.0.0.1 Proxy [80]"]);
     assert_eq!(home.fetch(PUBLIC, 80).await?, "n1");
     web.delete().await?;

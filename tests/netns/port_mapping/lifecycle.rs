@@ -1,7 +1,8 @@
 //! Mappings from creation to deletion, on miniupnpd in secure mode and with the port filter on.
 
 use crate::port_mapping::fixture::{
-    ENABLED, Home, PUBLIC, annotated, await_record, await_warning, ingress, with_ports,
+    ENABLED, Home, PUBLIC, annotated, await_public_status, await_record, await_warning, ingress,
+    with_ports,
 };
 use announcer_core::port_mapping::record::Method;
 use anyhow::{Context, Result, ensure};
@@ -42,7 +43,7 @@ async fn lifecycle(home: &mut Home, method: Method) -> Result<()> {
     home.segment.start_announcer("n1", &ENABLED)?;
     ensure!(home.fetch(PUBLIC, 80).await.is_err(), "open without a mapping");
     let web = home.expose("web", &[ipv4(100)], &[80, 53], json!({})).await?;
-    let status = await_record(
+    let status = await_public_status(
         &web,
         &format!("198.18.0.100:80/TCP {name} 80, 198.18.0.100:53/UDP {name} 53"),
     )

@@ -1,7 +1,7 @@
 //! Routers that do not grant what is asked for.
 
 use crate::port_mapping::fixture::{
-    ENABLED, Home, PUBLIC, annotated, await_record, await_warning, ingress,
+    ENABLED, Home, PUBLIC, annotated, await_public_status, await_record, await_warning, ingress,
 };
 use crate::port_mapping::router_double::{self, RouterDouble};
 use announcer_core::port_mapping::record::Method;
@@ -20,7 +20,7 @@ async fn port_taken(home: &Home, method: &str) -> Result<()> {
     await_warning(&second, FAILED, "keeps this port for 198.18.0.100").await?;
     home.await_open_ports(1).await?;
     second.change(&annotated(json!({UPNP_ALLOW_OTHER_PORT: "true"}))).await?;
-    let status = await_record(&second, &format!("198.18.0.101:80/TCP {method} 81")).await?;
+    let status = await_public_status(&second, &format!("198.18.0.101:80/TCP {method} 81")).await?;
     assert_eq!(status, ["198.18.0.101 VIP [80]", "11.0.0.1 Proxy [81]"]);
     home.fetch(PUBLIC, 81).await?;
     second.delete().await?;
