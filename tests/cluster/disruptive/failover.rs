@@ -50,13 +50,14 @@ async fn ensure_announced_by(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cable_pull_moves_both_families_once() -> Result<()> {
     let cluster = Cluster::ready().await?;
-    let owner = cluster.owner_on_a_worker().await?;
     let capture = Capture::start(&cluster.bed).await?;
     let scene =
         ClusterScenario::set(&cluster, "pulled", "198.18.0.142/32,fd98:18::1142/128").await?;
+    let mut watch = scene.watch().await?;
+    // Not earlier: an owner without addresses cannot be probed, so a short lack of CPU time moves its empty group.
+    let owner = watch.owner().await?;
     ensure_announced_by(&scene, &capture, &owner).await?;
     drop(capture);
-    let mut watch = scene.watch().await?;
     ensure_sole_owner(&scene, &owner).await?;
 
     let while_cut_off = async |_| {
