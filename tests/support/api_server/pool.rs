@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, Notify, Semaphore};
 
 /// The variable that names the socket of the pool. Without it, each test starts a server of its own.
 pub const SOCKET_VARIABLE: &str = "KUBE_VIP_TEST_API_POOL";
@@ -24,10 +24,15 @@ const SOCKET_FILE: &str = "pool";
 /// A server at rest takes processor time, too.
 const MAX_UNUSED_TIME: Duration = Duration::from_secs(40);
 
-/// The servers; they are started when a test finds none unused, and end with this value.
+/// The servers; they are started when a test finds none unused and none being emptied, and end with this value.
 pub struct Pool {
     listener: UnixListener,
     unused: RefCell<Vec<Server>>,
+    /// The number of returned servers that are being emptied.
+    emptying: Cell<usize>,
+    emptied: Notify,
+    /// Tests get those servers in the order in which they asked.
+    turn: Mutex<()>,
     /// A start keeps a processor busy. With ten at once, none would be ready before the last.
     starts: Semaphore,
     started: Cell<usize>,
@@ -49,9 +54,17 @@ impl Pool {
     pub fn new() -> Result<Self> {
         let folder = ScratchFolder::new()?;
         let listener = UnixListener::bind(folder.join(SOCKET_FILE))?;
-        let unused = RefCell::default();
-        let starts = Semaphore::new(std::thread::available_parallelism()?.get());
-        Ok(Self { listener, unused, starts, started: Cell::new(0), lent: Cell::new(0), folder })
+        Ok(Self {
+            listener,
+            unused: RefCell::default(),
+            emptying: Cell::new(0),
+            emptied: Notify::new(),
+            turn: Mutex::new(()),
+            starts: Semaphore::new(std::thread::available_parallelism()?.get()),
+            started: Cell::new(0),
+            lent: Cell::new(0),
+            folder,
+        })
     }
 
     /// The value for [`SOCKET_VARIABLE`].
@@ -101,16 +114,39 @@ impl Pool {
         let server = server?;
         self.lent.set(self.lent.get() + 1);
         test.read_to_end(&mut Vec::new()).await?;
+        self.emptying.set(self.emptying.get() + 1);
+        let result = self.take_back(server).await;
+        self.emptying.set(self.emptying.get() - 1);
+        self.emptied.notify_one();
+        result
+    }
+
+    async fn take_back(&self, server: Server) -> Result<()> {
         server.initial_objects.restore(&server.bare.client).await?;
         self.unused.borrow_mut().push(Server { returned_at: Instant::now(), ..server });
         Ok(())
     }
 
-    async fn unused_or_new(&self) -> Result<Server> {
-        let _permit = self.starts.acquire().await?;
+    /// Waits for a server that is being emptied. That takes long only on a busy machine, where another start would slow down all tests.
+    async fn take_unused(&self) -> Result<Option<Server>> {
+        let _turn = self.turn.lock().await;
+        while self.unused.borrow().is_empty() && self.emptying.get() > 0 {
+            self.emptied.notified().await;
+        }
         let unused = self.unused.borrow_mut().pop();
-        if let Some(server) = unused {
+        if let Some(server) = &unused {
             std::fs::write(server.bare.audit_log(), "")?;
+        }
+        Ok(unused)
+    }
+
+    async fn unused_or_new(&self) -> Result<Server> {
+        if let Some(server) = self.take_unused().await? {
+            return Ok(server);
+        }
+        let _permit = self.starts.acquire().await?;
+        // A server may have come back during the wait for the permit.
+        if let Some(server) = self.take_unused().await? {
             return Ok(server);
         }
         self.started.set(self.started.get() + 1);
