@@ -6,6 +6,7 @@
 use super::reset::InitialObjects;
 use super::{Access, Bare};
 use crate::scratch::ScratchFolder;
+use crate::wait::SOON;
 use anyhow::{Context, Result, anyhow};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -122,7 +123,8 @@ impl Pool {
     }
 
     async fn take_back(&self, server: Server) -> Result<()> {
-        server.initial_objects.restore(&server.bare.client).await?;
+        // Other tests wait for this, so a server that hangs is given up.
+        tokio::time::timeout(SOON, server.initial_objects.restore(&server.bare.client)).await??;
         self.unused.borrow_mut().push(Server { returned_at: Instant::now(), ..server });
         Ok(())
     }
