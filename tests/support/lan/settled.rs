@@ -168,7 +168,8 @@ fn check(statuses: &[Status]) -> Result<()> {
         }
         for service in &status.services {
             let is_starting = service.cause.as_deref() == Some("starting");
-            ensure!(!is_starting, "{node} has not planned {} yet", service.service);
+            let why = service.why.as_deref().unwrap_or_default();
+            ensure!(!is_starting, "{node} has not planned {}: {why}", service.service);
         }
         for group in status.groups.iter().filter(|group| !group.addresses.is_empty()) {
             groups.entry(&group.group).or_default().push((status, group));
