@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicU16, Ordering};
 use tests::cluster::{LATER, SOON, wait};
 use tests::e2e_hosts::{CLIENT, NODES, ipv4, ipv6};
 use tests::l2_cluster::BareSegment;
@@ -78,7 +79,16 @@ async fn restart(
     Ok(())
 }
 
+/// Opens connections from ports that no earlier call has used. The server on a former owner keeps the socket of a connection that another
+/// node has reset. If a later connection from the same port moved there, that socket would ignore its segments, and send no reset.
 async fn clients(segment: &BareSegment, addresses: &[IpAddr]) -> Result<EchoClients> {
+    const PORTS_PER_CALL: u16 = 1_000;
+    static NEXT_PORT: AtomicU16 = AtomicU16::new(20_000);
+    let first = NEXT_PORT.fetch_add(PORTS_PER_CALL, Ordering::Relaxed);
+    let last = first + PORTS_PER_CALL - 1;
+    let mut sysctl = segment.on(CLIENT, "sysctl");
+    sysctl.args(["-qw", &format!("net.ipv4.ip_local_port_range={first} {last}")]);
+    output(sysctl).await?;
     let mut clients = EchoClients::default();
     clients.open(segment, CLIENT, addresses, 5).await?;
     Ok(clients)

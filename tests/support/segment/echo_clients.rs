@@ -106,11 +106,12 @@ impl EchoClients {
     /// One goes on, or hangs.
     pub async fn await_resets(&self, event: &str) -> Result<()> {
         wait::answer(&format!("resets after {event}"), SOON, || async {
-            let others = self
+            let others: Vec<_> = self
                 .states()
                 .filter(|state| state.error != Some(io::ErrorKind::ConnectionReset))
-                .count();
-            ensure!(others == 0, "{others} of {} were not reset", self.states.len());
+                .map(|state| (state.error, state.answered.map(|at| at.elapsed())))
+                .collect();
+            ensure!(others.is_empty(), "{} of {} were not reset; their errors and the times since their last answers: {others:?}", others.len(), self.states.len());
             Ok(())
         })
         .await
