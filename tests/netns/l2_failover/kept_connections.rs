@@ -45,17 +45,23 @@ async fn await_output(segment: &BareSegment, host: &str, line: &str, expected: &
     .await
 }
 
-/// Cordons all other nodes, and waits until `owner` alone has the addresses.
+/// Cordons all other nodes, and waits until `owner` alone has the addresses, and the client sends to no other node.
 async fn move_to(segment: &BareSegment, owner: &str) -> Result<()> {
     segment.set_cordoned(owner, false).await?;
     for node in NODES.into_iter().filter(|node| *node != owner) {
         segment.set_cordoned(node, true).await?;
     }
+    let mac = segment.mac(owner).await?;
     wait::answer(&format!("all addresses on {owner}"), SOON, || async {
         for node in NODES {
             let has = segment.addresses_on_segment(node).await?;
             let is_right = |vip: &IpAddr| has.contains(vip) == (node == owner);
             ensure!(VIPS.iter().chain([&FLUSHED]).all(is_right), "{node} has {has:?}");
+        }
+        // Until the announcement arrives, the former owner still gets new connections, and translates them.
+        for vip in VIPS.iter().chain([&FLUSHED]) {
+            let entry = run_on(segment, CLIENT, &format!("ip neighbour show to {vip}")).await?;
+            ensure!(!entry.contains("lladdr") || entry.contains(&mac), "the client has {entry}");
         }
         Ok(())
     })
