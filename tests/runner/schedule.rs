@@ -6,7 +6,6 @@ use crate::report::Report;
 use crate::suites::{Job, Queue};
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
-use std::cell::Cell;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -15,13 +14,10 @@ use tests::process::put_back;
 use tests::waited::DETAILS_VARIABLE;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Labs wait for timers most of the time.
-const LABS_PER_PROCESSOR: usize = 5;
+/// Labs wait for timers much of the time. With five, processors were saturated, and API servers missed the timeouts of their clients.
+const LABS_PER_PROCESSOR: usize = 3;
 /// Each may have an API server, which takes a third of a GiB.
 const MAX_LABS: usize = 16;
-/// With more runnable threads, API servers begin to miss the timeouts of their clients, and no test ends sooner.
-const MAX_RUNNABLE_PER_PROCESSOR: usize = 6;
-const LOAD_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const TESTS_ON_SHARED_CLUSTER: usize = 3;
 /// Every wait in a test has a deadline; this ends one that hangs all the same.
 const TIME_LIMIT: Duration = Duration::from_mins(10);
@@ -84,7 +80,7 @@ impl Schedule<'_> {
         let pool = Pool::new()?;
         let variable = format!("{SOCKET_VARIABLE}={}", pool.socket().display());
         let queues = async {
-            self.lab_queue(width, &[&variable]).await?;
+            self.queue(&self.jobs_of(&[Queue::Lab]), width, &[&variable]).await?;
             self.queue(&self.jobs_of(&[Queue::Heavy]), self.processors, &[&variable]).await
         };
         tokio::select! {
@@ -138,29 +134,6 @@ impl Schedule<'_> {
         running.buffer_unordered(width).try_collect().await
     }
 
-    /// Runs up to `width` labs at once, and starts none while the machine is overloaded. Half of `width` always run, because the load
-    /// may be that of other programs.
-    async fn lab_queue(&self, width: usize, wrapper: &[&str]) -> Result<()> {
-        let running = &Cell::new(0);
-        let admitted = stream::iter(self.jobs_of(&[Queue::Lab])).then(|job| async move {
-            while running.get() >= width.div_ceil(2) && self.is_overloaded() {
-                tokio::time::sleep(LOAD_CHECK_INTERVAL).await;
-            }
-            running.set(running.get() + 1);
-            job
-        });
-        let labs = admitted.map(|job| async move {
-            let result = self.job(job, wrapper).await;
-            running.set(running.get() - 1);
-            result
-        });
-        labs.buffer_unordered(width).try_collect().await
-    }
-
-    fn is_overloaded(&self) -> bool {
-        runnable_threads().is_some_and(|count| count > self.processors * MAX_RUNNABLE_PER_PROCESSOR)
-    }
-
     async fn job(&self, job: &Job, wrapper: &[&str]) -> Result<()> {
         let test = &job.test;
         let mut command = Command::new("env");
@@ -183,12 +156,6 @@ impl Schedule<'_> {
         }
         path
     }
-}
-
-/// The threads that run or wait for a processor now. The load average would follow a minute late.
-fn runnable_threads() -> Option<usize> {
-    let stat = std::fs::read_to_string("/proc/stat").ok()?;
-    stat.lines().find_map(|line| line.strip_prefix("procs_running "))?.parse().ok()
 }
 
 fn absolute(path: &str) -> Result<String> {
