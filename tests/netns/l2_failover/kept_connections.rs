@@ -208,8 +208,10 @@ async fn forwarding_is_disabled_if_network_drops_foreign_sources() -> Result<()>
         let clients = clients(&segment, &VIPS).await?;
         move_to(&segment, owner).await?;
         clients.await_resets(&format!("packets from {client} were dropped")).await?;
-        assert_eq!(times_turned_off(&mut segment, owner)?, 1);
         await_output(&segment, owner, "curl -s 127.0.0.1:2112/status", "do not arrive").await?;
+        let warning = |line: &str| line.contains(TURNED_OFF).then_some(());
+        segment.announcer(owner)?.line(0, warning, "the warning", SOON).await?;
+        assert_eq!(times_turned_off(&mut segment, owner)?, 1);
     }
     Ok(())
 }
