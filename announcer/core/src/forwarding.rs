@@ -584,7 +584,7 @@ impl StateMachine for Forwarder {
         if now >= self.timers.expiry_at {
             self.expire(now);
         }
-        if self.peers.check_next_hops(now, &self.budget, &mut outputs) {
+        if self.peers.check_next_hops(now, self.hello_interval, &self.budget, &mut outputs) {
             self.schedule_update(now);
         }
         if let Some(next_hop) = self.peers.unreachable_next_hop(!self.request.vips.is_empty()) {

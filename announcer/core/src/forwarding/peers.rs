@@ -83,7 +83,10 @@ impl Peer {
 struct NextHop {
     /// Last answer of its kernel.
     answered_at: Time,
+    /// Includes those that the ARP budget has withheld.
     unanswered_probes: u8,
+    /// Those of them that show an absence: they were sent, or a hello was overdue.
+    signs_of_absence: u8,
     checked_at: Time,
     unconfirmed: Option<UnconfirmedPackets>,
     confirmations: u8,
@@ -124,7 +127,8 @@ impl NextHop {
 
     /// Packets that were sent while it was away say nothing about the network.
     fn on_answer(&mut self) {
-        if std::mem::take(&mut self.unanswered_probes) > 1 {
+        self.unanswered_probes = 0;
+        if std::mem::take(&mut self.signs_of_absence) > 1 {
             self.unconfirmed = None;
         }
     }
@@ -340,9 +344,11 @@ impl Peers {
     }
 
     /// Probes silent next hops, and asks for hellos where packets are not confirmed. Returns whether one is lost.
+    /// `hello_interval` is the configured one, at which a former owner sends.
     pub(super) fn check_next_hops(
         &mut self,
         now: Time,
+        hello_interval: Duration,
         budget: &ArpBudget,
         outputs: &mut Vec<Output>,
     ) -> bool {
@@ -374,6 +380,10 @@ impl Peers {
                 }
                 if may_send || !is_needed {
                     next_hop.unanswered_probes += 1;
+                    let is_hello_overdue = now >= peer.hello_at + hello_interval * 3 / 2;
+                    if may_send || is_hello_overdue {
+                        next_hop.signs_of_absence += 1;
+                    }
                 }
             }
         }
@@ -395,5 +405,55 @@ impl Peers {
             }
         }
         self.next_hops.iter().find(|(_, next_hop)| is_denied(next_hop)).map(|(ip, _)| *ip)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HELLO_INTERVAL: Duration = Duration::from_millis(250);
+
+    /// Returns whether a packet still counts as missing when the next hop denies it after `silence`. No probe is answered.
+    fn is_packet_still_missing(silence: Duration, has_budget: bool) -> bool {
+        let ip = IpAddr::from([192, 0, 2, 12]);
+        let start = Time::at(Duration::from_secs(10));
+        let budget = ArpBudget::default();
+        if !has_budget {
+            while budget.take(start, Family::V4, Purpose::Check).is_ok() {}
+        }
+        let mut peers = Peers::default();
+        peers.by_address.insert(
+            ip,
+            Peer { hello_at: start, hello_interval: HELLO_INTERVAL, ..Peer::default() },
+        );
+        peers.next_hops.insert(ip, NextHop::default());
+        let counted = TableState { sent: BTreeMap::from([(ip, 1)]), ..TableState::default() };
+        peers.on_counters(start, &TableState::default(), &counted);
+
+        let mut elapsed = Duration::ZERO;
+        while elapsed < silence {
+            peers.check_next_hops(start + elapsed, HELLO_INTERVAL, &budget, &mut Vec::new());
+            elapsed += CHECK_INTERVAL;
+        }
+        let denial = ForwardingAdvert {
+            received_v4_ago: Duration::from_mins(1),
+            ..ForwardingAdvert::default()
+        };
+        let next_hop = peers.next_hops.get_mut(&ip).unwrap();
+        assert!(next_hop.unanswered_probes > 1);
+        next_hop.on_advert(start + silence, Family::V4, &denial);
+        next_hop.unconfirmed.is_some()
+    }
+
+    #[test]
+    fn withheld_probes_between_punctual_hellos_do_not_excuse_missing_packets() {
+        assert!(is_packet_still_missing(HELLO_INTERVAL, false));
+    }
+
+    #[test]
+    fn unanswered_probes_or_an_overdue_hello_excuse_missing_packets() {
+        assert!(!is_packet_still_missing(HELLO_INTERVAL, true));
+        assert!(!is_packet_still_missing(HELLO_INTERVAL * 2, false));
     }
 }
