@@ -125,6 +125,13 @@ impl NextHop {
         if self.expects_confirmation() { earliest } else { earliest.max(self.probe_at(peer)) }
     }
 
+    const fn count_probe(&mut self, shows_absence: bool) {
+        self.unanswered_probes += 1;
+        if shows_absence {
+            self.signs_of_absence += 1;
+        }
+    }
+
     /// Packets that were sent while it was away say nothing about the network.
     fn on_answer(&mut self) {
         self.unanswered_probes = 0;
@@ -379,11 +386,8 @@ impl Peers {
                     outputs.push(Output::SendProbe { ip, to });
                 }
                 if may_send || !is_needed {
-                    next_hop.unanswered_probes += 1;
                     let is_hello_overdue = now >= peer.hello_at + hello_interval * 3 / 2;
-                    if may_send || is_hello_overdue {
-                        next_hop.signs_of_absence += 1;
-                    }
+                    next_hop.count_probe(may_send || is_hello_overdue);
                 }
             }
         }
