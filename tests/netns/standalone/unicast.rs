@@ -18,8 +18,7 @@ const ALL: [&str; 3] = ["n1", "n2", "n3"];
 
 #[tokio::test]
 async fn vip_follows_backends_and_fails_over_without_multicast() -> Result<()> {
-    // The healthy standby must not miss its turn, which lasts only 20 ms at the default interval (E12).
-    let mut peers = Peers::with_slow_hellos(3).await?;
+    let mut peers = Peers::make(3).await?;
     let _filter = peers.lan.drop_ipv4_multicast().await?;
     let mut backends = std::collections::BTreeMap::new();
     for node in ALL {
