@@ -34,6 +34,8 @@ pub(super) async fn settled_owner(lan: &Lan, addresses: &[IpAddr]) -> Result<Str
 
 /// Gives the router neighbor entries that lead to `node`. It does not use them, and so never checks them by itself.
 pub(super) async fn set_router_entries(lan: &Lan, addresses: &[IpAddr], node: &str) -> Result<()> {
+    // The kernel removes entries that were unused for a minute, as soon as all namespaces together have more than 128.
+    lan.ip("router", "ntable change name arp_cache dev eth0 gc_stale 3600000\n").await?;
     let mac = lan.mac(node).await?;
     let entry = |ip: &IpAddr| format!("neighbour replace {ip} lladdr {mac} dev eth0 nud stale\n");
     lan.ip("router", &addresses.iter().map(entry).collect::<String>()).await
