@@ -111,7 +111,12 @@ impl EchoClients {
                 .filter(|state| state.error != Some(io::ErrorKind::ConnectionReset))
                 .map(|state| (state.error, state.answered.map(|at| at.elapsed())))
                 .collect();
-            ensure!(others.is_empty(), "{} of {} were not reset; their errors and the times since their last answers: {others:?}", others.len(), self.states.len());
+            ensure!(
+                others.is_empty(),
+                "{} of {} were not reset; their errors and the times since their last answers: {others:?}",
+                others.len(),
+                self.states.len()
+            );
             Ok(())
         })
         .await
