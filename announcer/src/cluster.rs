@@ -64,7 +64,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     daemon.spawn(
         "heard nodes",
         context.report_changes(context.heard.subscribe(), |heard| {
-            Event::Cluster(ClusterEvent::HeardNodesChanged(heard.nodes.clone()))
+            Event::Cluster(ClusterEvent::HeardNodesChanged(heard.interfaces_by_node.clone()))
         }),
     );
     daemon.spawn(

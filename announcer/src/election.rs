@@ -413,7 +413,11 @@ impl HelloThread {
         let has_changed = heard().count() != self.published_heard.len()
             || heard().zip(&self.published_heard).any(|(one, other)| !Arc::ptr_eq(one, other));
         if has_changed {
-            let merged = HeardMembers::merge(heard().map(|members| &**members));
+            let by_interface = self
+                .interfaces
+                .iter()
+                .filter_map(|(name, interface)| Some((name, interface.heard_members()?.as_ref())));
+            let merged = HeardMembers::merge(by_interface);
             send_if_changed(&self.outputs.heard_tx, Arc::new(merged));
             self.published_heard = heard().cloned().collect();
         }

@@ -12,6 +12,7 @@ use tests::l2_cluster::BareSegment;
 use tests::process::output;
 use tests::segment::carrying;
 use tests::segment::reachability::Reach;
+use types::annotations::SERVICE_INTERFACE;
 
 #[tokio::test]
 async fn vip_subnet_gives_the_owner_a_route_to_its_clients() -> Result<()> {
@@ -66,15 +67,8 @@ async fn only_owner(segment: &BareSegment, vip: IpAddr, nodes: &[&str]) -> Resul
     .await
 }
 
-#[tokio::test]
-async fn each_address_stays_on_the_nodes_of_its_subnet() -> Result<()> {
-    let mut segment = BareSegment::with_slow_hellos(3).await?;
-    add_second_segment(&segment).await?;
-    let first_vip = ipv4(100);
-    let second_vip: IpAddr = "198.19.7.100".parse()?;
-    segment.expose("first", &[first_vip], segment.nodes()).await?;
-    segment.expose("second", &[second_vip], segment.nodes()).await?;
-    segment.start_announcers(&[])?;
+/// Waits until all nodes have n1 as the candidate for the first subnet, and n2 and n3 for the second.
+async fn await_candidates_by_segment(segment: &BareSegment) -> Result<()> {
     for node in segment.nodes() {
         wait::answer(&format!("the candidates on {node}"), LATER, || async {
             let entries = segment.status_of(node).await?.candidates;
@@ -84,6 +78,19 @@ async fn each_address_stays_on_the_nodes_of_its_subnet() -> Result<()> {
         })
         .await?;
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_address_stays_on_the_nodes_of_its_subnet() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
+    add_second_segment(&segment).await?;
+    let first_vip = ipv4(100);
+    let second_vip: IpAddr = "198.19.7.100".parse()?;
+    segment.expose("first", &[first_vip], segment.nodes()).await?;
+    segment.expose("second", &[second_vip], segment.nodes()).await?;
+    segment.start_announcers(&[])?;
+    await_candidates_by_segment(&segment).await?;
     only_owner(&segment, first_vip, &["n1"]).await?;
     let owner = only_owner(&segment, second_vip, &["n2", "n3"]).await?;
 
@@ -95,4 +102,52 @@ async fn each_address_stays_on_the_nodes_of_its_subnet() -> Result<()> {
     only_owner(&segment, second_vip, &[neighbor]).await?;
     only_owner(&segment, first_vip, &["n1"]).await?;
     Ok(())
+}
+
+/// Connects `eth1` of all nodes, as to a DMZ.
+async fn add_common_network(segment: &BareSegment) -> Result<()> {
+    shell(segment, "lan", "ip link add br2 up type bridge").await?;
+    for node in segment.nodes() {
+        let namespace = segment.namespace(node);
+        let port = format!("ip link add dmz-{node} up master br2 type veth");
+        shell(segment, "lan", &format!("{port} peer name eth1 netns {namespace}")).await?;
+        shell(segment, node, "ip link set eth1 up").await?;
+    }
+    Ok(())
+}
+
+/// Waits until each node hears as many others on `eth1` as `counts` says.
+async fn await_heard_on_eth1(segment: &BareSegment, counts: [usize; 3]) -> Result<()> {
+    for (node, count) in segment.nodes().iter().zip(counts) {
+        wait::answer(&format!("{node} to hear {count} nodes on eth1"), LATER, || async {
+            let mut members = segment.status_of(node).await?.members;
+            members.retain(|member| member.interface == "eth1" && !member.silent);
+            ensure!(members.len() == count, "{members:?}");
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn silence_on_another_network_opens_no_subnet_to_other_nodes() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
+    add_second_segment(&segment).await?;
+    add_common_network(&segment).await?;
+    let first_vip = ipv4(100);
+    let second_vip: IpAddr = "198.19.7.100".parse()?;
+    segment.expose("first", &[first_vip], segment.nodes()).await?;
+    segment.expose("second", &[second_vip], segment.nodes()).await?;
+    let on_eth1 = json!({"metadata": {"annotations": {SERVICE_INTERFACE: "eth1"}}});
+    segment.expose_with("dmz", &["203.0.113.100".parse()?], segment.nodes(), &on_eth1).await?;
+    segment.start_announcers(&[])?;
+    await_heard_on_eth1(&segment, [2, 2, 2]).await?;
+    await_candidates_by_segment(&segment).await?;
+
+    shell(&segment, "lan", "ip link set dmz-n1 nomaster").await?;
+    await_heard_on_eth1(&segment, [0, 1, 1]).await?;
+    await_candidates_by_segment(&segment).await?;
+    only_owner(&segment, first_vip, &["n1"]).await?;
+    only_owner(&segment, second_vip, &["n2", "n3"]).await.map(drop)
 }

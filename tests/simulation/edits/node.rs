@@ -137,7 +137,12 @@ pub(super) fn node_object(index: usize, labels: Labels) -> kubernetes::Node {
 fn node_events(own: usize) -> impl Iterator<Item = ClusterEvent> {
     let nodes =
         (0..NODES).map(|index| ClusterEvent::NodeUpdated(node_object(index, Labels::default())));
-    let others = (0..NODES).filter(|index| *index != own).map(node_name).collect();
+    // The first node has no eth1.
+    let common_interfaces = |other: usize| {
+        (0..=own.min(other).min(1)).map(|network| InterfaceName(format!("eth{network}"))).collect()
+    };
+    let others = (0..NODES).filter(|index| *index != own);
+    let others = others.map(|index| (node_name(index), common_interfaces(index))).collect();
     nodes.chain([ClusterEvent::NodesSynced, ClusterEvent::HeardNodesChanged(others)])
 }
 

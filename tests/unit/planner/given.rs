@@ -7,6 +7,7 @@ use announcer_core::cloud::Assignment;
 use announcer_core::cloud::planning::CloudState;
 use announcer_core::dns::{DnsTracker, LookupResult};
 use announcer_core::model::config::{Config, PeerSource};
+use announcer_core::model::heard_members::HeardNodes;
 use announcer_core::model::hello::{Epoch, GroupId};
 use announcer_core::model::host_network::NetworkEvent;
 use announcer_core::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
@@ -60,6 +61,7 @@ enum Fact {
     ApiServerAddresses(BTreeSet<IpAddr>),
     ClusterIps(BTreeMap<String, Box<[IpAddr]>>),
     Heard(BTreeSet<NodeName>),
+    HeardOn(HeardNodes),
     Subnets(SubnetsFact),
     Conflict(Vip),
     Probed(BTreeMap<Vip, bool>),
@@ -346,7 +348,8 @@ impl<'a> Given<'a> {
                 };
                 return all.into_iter().map(event).collect();
             }
-            Fact::Heard(nodes) => Event::Cluster(ClusterEvent::HeardNodesChanged(nodes)),
+            Fact::Heard(nodes) => heard_on_eth0(nodes),
+            Fact::HeardOn(nodes) => Event::Cluster(ClusterEvent::HeardNodesChanged(nodes)),
             Fact::Subnets(subnets) => subnets_event(subnets),
             Fact::Probed(results) => Event::Ownership(OwnershipEvent::AddressesProbed(results)),
             Fact::Conflict(vip) => Event::Ownership(OwnershipEvent::AddressConflictConfirmed(vip)),
@@ -525,4 +528,10 @@ fn passwords_read(texts: BTreeMap<String, Option<String>>) -> Event {
         files.insert(name, text.map(Into::into).ok_or_else(|| "no such file".to_owned()));
     }
     Event::Feature(FeatureEvent::BgpPasswords(files))
+}
+
+fn heard_on_eth0(nodes: BTreeSet<NodeName>) -> Event {
+    let eth0 = BTreeSet::from([InterfaceName("eth0".to_owned())]);
+    let heard = nodes.into_iter().map(|node| (node, eth0.clone())).collect();
+    Event::Cluster(ClusterEvent::HeardNodesChanged(heard))
 }

@@ -2,7 +2,7 @@
 //! asked.
 
 use crate::election::{ElectionEvent, HelloElection, Output};
-use crate::model::heard_members::HeardMembers;
+use crate::model::heard_members::{HeardMembers, HeardNodes};
 use crate::model::hello::GroupId;
 use crate::model::recorded_owners::is_named_by_lease;
 use std::sync::Arc;
@@ -30,6 +30,7 @@ impl HelloElection {
             self.members.all().filter_map(|member| member.candidate_groups.services);
         let heard = HeardMembers {
             nodes: announcers.map(|member| member.sender.node.clone()).collect(),
+            interfaces_by_node: HeardNodes::new(),
             has_member_without_egress: (self.members.all())
                 .any(|member| !member.knows_egress && self.is_candidate(member, Role::Services)),
             owned_groups: named.map(|(id, _)| *id).filter(is_owner_heard).collect(),

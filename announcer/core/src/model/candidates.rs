@@ -2,6 +2,7 @@
 
 use crate::model::announcement::Announcement;
 use crate::model::config::Config;
+use crate::model::interface::InterfaceName;
 use crate::model::state::State;
 use crate::model::subnets::SubnetScope;
 use crate::model::vip_groups::EligibleNodes;
@@ -54,10 +55,12 @@ impl fmt::Display for Condition {
 }
 
 impl Candidates {
-    /// Finds the candidates for addresses with this `announcement`, in a `subnet` that only some nodes have.
+    /// Finds the candidates for addresses with this `announcement`, in a `subnet` that only some nodes have. This node would
+    /// announce them on `interface`.
     pub(crate) fn new(
         announcement: &Announcement,
         subnet: Option<(IpNet, &SubnetScope)>,
+        interface: Option<&InterfaceName>,
         state: &State,
         config: &Config,
     ) -> Self {
@@ -80,7 +83,7 @@ impl Candidates {
             }
         }
         if let Some((subnet, scope)) = subnet
-            && let Some(nodes) = nodes_in_subnet(subnet, scope, state, config)
+            && let Some(nodes) = nodes_in_subnet(subnet, scope, interface, state, config)
         {
             conditions.push((Condition::Subnet(subnet), nodes));
         }
@@ -145,7 +148,7 @@ fn selected_nodes(selectors: &[Selector], state: &State, config: &Config) -> BTr
         return selected.map(|node| node.name.clone()).collect();
     }
     // Each node knows its own labels. Until those of the others arrive, their claims are believed.
-    let mut nodes = cluster.once_heard_nodes().clone();
+    let mut nodes: BTreeSet<NodeName> = cluster.once_heard_nodes().keys().cloned().collect();
     if selects_this_node(selectors, state, config) == Some(true) {
         nodes.insert(config.node.clone());
     }
@@ -186,26 +189,30 @@ fn selectors_of_peers(
 fn nodes_in_subnet(
     subnet: IpNet,
     scope: &SubnetScope,
+    interface: Option<&InterfaceName>,
     state: &State,
     config: &Config,
 ) -> Option<BTreeSet<NodeName>> {
     let cluster = &state.cluster;
     let once_heard = cluster.once_heard_nodes();
     let nodes = cluster.subnets.nodes_in(subnet, scope);
-    // On this segment, hellos show a stopped process sooner than its Lease does.
-    let is_on_this_segment = nodes.iter().any(|node| once_heard.contains(*node));
+    // On this segment, hellos show a stopped process sooner than its Lease does. Silence on another network does not:
+    // that may be one cable, or a pool that was removed.
+    let is_neighbor =
+        |node: &NodeName| interface.is_some_and(|name| cluster.was_heard_on(node, name));
+    let is_on_this_segment = nodes.iter().any(|node| is_neighbor(node));
     let are_all_silent = nodes.iter().all(|node| {
         if **node == config.node || cluster.is_heard(node) {
             return false;
         }
         // The Lease of a removed node stays, and must not delay a failover.
-        once_heard.contains(*node) || (is_on_this_segment && cluster.is_unknown_node(node))
+        is_neighbor(node) || (is_on_this_segment && cluster.is_unknown_node(node))
     });
     if are_all_silent || !cluster.subnets.is_live(subnet, scope) {
         return None;
     }
     // A neighbor of an older version publishes nothing, and takes itself for a candidate.
-    let unknown = once_heard.iter().filter(|node| !cluster.subnets.has_published(node));
+    let unknown = once_heard.keys().filter(|node| !cluster.subnets.has_published(node));
     Some(nodes.into_iter().chain(unknown).cloned().collect())
 }
 

@@ -1,8 +1,12 @@
 //! What the hellos of other members say, for those who read and write Leases.
 
 use crate::model::hello::GroupId;
-use std::collections::BTreeSet;
+use crate::model::interface::InterfaceName;
+use std::collections::{BTreeMap, BTreeSet};
 use types::kubernetes::NodeName;
+
+/// Other nodes, each with the interfaces of this node on which its hellos arrive.
+pub type HeardNodes = BTreeMap<NodeName, BTreeSet<InterfaceName>>;
 
 /// What the hellos of other members say.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -14,6 +18,8 @@ pub struct HeardMembers {
     pub service_candidates: BTreeSet<GroupId>,
     /// Nodes of live members that announce the Services of this cluster.
     pub nodes: BTreeSet<NodeName>,
+    /// Where they are heard. [`Self::merge`] sets it, because an election does not know the name of its interface.
+    pub interfaces_by_node: HeardNodes,
     /// A member that announces them does not know egress. Also a silent one: its kernel may answer while it restarts.
     pub has_member_without_egress: bool,
     /// Enough members are heard that hellos decide about every group, whichever node fails.
@@ -25,10 +31,17 @@ pub struct HeardMembers {
 impl HeardMembers {
     /// Combines what is heard on several interfaces.
     #[must_use]
-    pub fn merge<'a>(interfaces: impl IntoIterator<Item = &'a Self>) -> Self {
+    pub fn merge<'a>(interfaces: impl IntoIterator<Item = (&'a InterfaceName, &'a Self)>) -> Self {
         let mut merged = Self::default();
         let mut has_witnesses = None;
-        for heard in interfaces {
+        for (interface, heard) in interfaces {
+            for node in &heard.nodes {
+                merged
+                    .interfaces_by_node
+                    .entry(node.clone())
+                    .or_default()
+                    .insert(interface.clone());
+            }
             merged.owned_groups.extend(&heard.owned_groups);
             merged.service_candidates.extend(&heard.service_candidates);
             merged.nodes.extend(heard.nodes.iter().cloned());

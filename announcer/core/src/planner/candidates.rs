@@ -3,6 +3,7 @@
 use crate::model::candidates::Candidates;
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
+use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use std::collections::BTreeMap;
@@ -13,20 +14,23 @@ use types::text::short_list;
 /// Sets [`EligibleService::candidates`]. Services of one pool and subnet share them.
 pub(super) fn set_candidates(
     announced: &mut [EligibleService<'_>],
+    resolver: &InterfaceResolver<'_>,
     state: &State,
     config: &Config,
 ) {
     let mut known = BTreeMap::new();
     for eligible in announced {
         let announcement = &eligible.placement.announcement;
-        let subnet = eligible.placement.group.0.required_subnet();
+        let choice = &eligible.placement.group.0;
+        let subnet = choice.required_subnet();
         let pool = announcement.pool.as_ref().map(|pool| &pool.name);
         if (pool.is_none() && subnet.is_none()) || !announcement.is_announced() {
             continue;
         }
-        let candidates: &Arc<Candidates> = known
-            .entry((pool, subnet))
-            .or_insert_with(|| Arc::new(Candidates::new(announcement, subnet, state, config)));
+        let candidates: &Arc<Candidates> = known.entry((pool, subnet)).or_insert_with(|| {
+            let interface = resolver.interface(choice).ok().map(|interface| &interface.name);
+            Arc::new(Candidates::new(announcement, subnet, interface, state, config))
+        });
         eligible.candidates = Some(Arc::clone(candidates));
     }
 }

@@ -90,7 +90,7 @@ pub(super) fn classify_services<'a>(
             }
         }
     }
-    candidates::set_candidates(&mut classified.announced, state, config);
+    candidates::set_candidates(&mut classified.announced, resolver, state, config);
     classified.without_common_node =
         shared_routes::set_common_nodes(&mut classified.announced, resolver, state, config);
     candidates::restrict_routes(&mut classified.announced);

@@ -63,7 +63,7 @@ fn candidates(all: &PlannerState, config: &Config) -> Vec<CandidatesStatus> {
     let resolver = InterfaceResolver::new(state, config);
     let mut classified =
         service_eligibility::classify_services(state.cluster.services(), &resolver, all, config);
-    set_candidates(&mut classified.without_endpoints, state, config);
+    set_candidates(&mut classified.without_endpoints, &resolver, state, config);
     classified.announced.append(&mut classified.without_endpoints);
     CandidatesStatus::all(&classified.announced, state)
 }

@@ -105,7 +105,7 @@ pub(super) fn may_run_announcer(
     state: &State,
     config: &Config,
 ) -> bool {
-    if *name == config.node || state.cluster.once_heard_nodes().contains(name) {
+    if *name == config.node || state.cluster.once_heard_nodes().contains_key(name) {
         return true;
     }
     if !config.hellos || !state.ownership.is_settled() {

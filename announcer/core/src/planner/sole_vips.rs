@@ -26,12 +26,16 @@ pub(super) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet
     }
 
     // An owner hands over by hellos. Other nodes wait for the Lease, which is released after the routes are withdrawn.
-    let mut others: BTreeSet<&NodeName> = state.cluster.once_heard_nodes().iter().collect();
+    let mut others: BTreeSet<&NodeName> = state.cluster.once_heard_nodes().keys().collect();
     others.retain(|name| can_replace_this_node(name, plan.health.services, state, config));
     for (interface, groups) in &plan.vip_groups {
+        let mut neighbors = others.clone();
+        neighbors.retain(|name| state.cluster.was_heard_on(name, interface));
         for (id, group) in groups.iter() {
             let is_owned = state.ownership.owned_group(interface, *id).is_some();
-            if is_owned && group.role == Role::Services && !is_served_by_any(&group.nodes, &others)
+            if is_owned
+                && group.role == Role::Services
+                && !is_served_by_any(&group.nodes, &neighbors)
             {
                 vips.extend(group.vips.iter().copied());
             }

@@ -4,7 +4,7 @@
 use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
-use crate::model::interface_resolver::InterfaceResolver;
+use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::state::State;
 use crate::model::state::ownership::WantedProbes;
 use crate::model::subnets::SubnetScope;
@@ -80,10 +80,12 @@ impl<'a> ProbeRule<'a> {
         let scope = SubnetScope::Default;
         let Some(subnet) = cluster.subnets.subnet_of_some_nodes(vip, &scope) else { return false };
         let nodes = cluster.subnets.nodes_in(subnet, &scope);
+        let is_heard_here =
+            self.resolver.interface(&InterfaceChoice::Default).is_ok_and(|interface| {
+                nodes.iter().any(|node| cluster.is_heard_on(node, &interface.name))
+            });
         // A node that is alone on its segment leaves the default group to the holder of the Lease (E38).
-        nodes.len() > 1
-            && cluster.subnets.is_live(subnet, &scope)
-            && !nodes.into_iter().any(|node| cluster.is_heard(node))
+        nodes.len() > 1 && cluster.subnets.is_live(subnet, &scope) && !is_heard_here
     }
 
     /// Returns an address of `eligible` for which another host answers.

@@ -43,6 +43,7 @@ fn has_moved(before: &Service, after: &Service, cluster: &Cluster) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::interface::InterfaceName;
     use crate::planner::Planner;
     use crate::planner::state::Event;
     use crate::planner::tests::{config, service};
@@ -52,7 +53,9 @@ mod tests {
     fn is_own_cause(change: impl FnOnce(&mut Service)) -> bool {
         let mut web = service("web", "192.0.2.10");
         web.options.vip_host = Some("n1".to_owned());
-        let heard = ClusterEvent::HeardNodesChanged([NodeName("n2".to_owned())].into());
+        let interfaces = [InterfaceName("eth0".to_owned())].into();
+        let heard =
+            ClusterEvent::HeardNodesChanged([(NodeName("n2".to_owned()), interfaces)].into());
         let mut planner = Planner::new(config());
         for event in [heard, ClusterEvent::ServiceUpdated(web.clone())] {
             planner.handle_input(Time::START, Event::Cluster(event));

@@ -1,6 +1,6 @@
 why: >-
   n2 takes over the default group, but has no pod of `mail`. The route to that stays until the next process
-  of this node is there.
+  of this node is there. A node that is heard on another network only cannot take a group over (step 2).
 config: {bgp_enable: true, bgp_peers: 198.51.100.254:65001, vip_leaderelection: true}
 steps:
   - given:
@@ -17,3 +17,7 @@ steps:
     plan:
       routes: {192.0.2.10/32: {}, 192.0.2.11/32: {}}
       soleVips: [192.0.2.11]
+  - given:
+      - {heardOn: {n4: [eth1]}}
+    plan:
+      soleVips: [192.0.2.10, 192.0.2.11]

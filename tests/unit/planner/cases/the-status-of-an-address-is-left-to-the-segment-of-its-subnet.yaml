@@ -1,7 +1,7 @@
 why: >-
   Each segment has an owner of the default group. This one cannot probe the address of `idle`, would write the broadcast
-  address again that the other one removes, and does not hear the owner of `web`. If both subnets are on one segment, there is
-  no other owner.
+  address again that the other one removes, and does not hear the owner of `web`. A common second network changes nothing
+  (step 2). If both subnets are on one segment, there is no other owner.
 steps:
   - given:
       - {address: {link: eth0, address: 192.0.2.1/24}}
@@ -27,6 +27,10 @@ steps:
       statuses: {}
       warnings: {shop/broadcast: {reason: AddressTaken, mentions: broadcast}}
       delayedWarnings: {shop/idle: {reason: NoEndpoints}}
+  - given:
+      - {heardOn: {n2: [eth0, eth1], n3: [eth1], n4: [eth1]}}
+    plan:
+      statuses: {}
   - given:
       - {heard: [n2, n3, n4]}
     plan:

@@ -2,7 +2,9 @@
 
 use crate::model::affected::Affected;
 use crate::model::config::Config;
+use crate::model::heard_members::HeardNodes;
 use crate::model::hello::Epoch;
+use crate::model::interface::InterfaceName;
 use crate::model::pools::KnownPools;
 use crate::model::reserved_addresses::{ClusterAddresses, ReservedAddressEvent};
 use crate::model::state::endpoint_slices::EndpointSliceIndex;
@@ -58,7 +60,7 @@ pub enum ClusterEvent {
     /// Complete set of the subnets that nodes have published.
     SubnetsChanged(KnownSubnets),
     /// Complete set of the other nodes whose hellos arrive, and that announce Services of this cluster.
-    HeardNodesChanged(BTreeSet<NodeName>),
+    HeardNodesChanged(HeardNodes),
     /// Whether one of them is of a version without egress, which would announce such a Service in another group.
     NodeWithoutEgressHeard(bool),
     /// Complete set of the nodes whose kernels have stopped answering.
@@ -124,9 +126,9 @@ pub struct Cluster {
     pub(crate) subnets: KnownSubnets,
     awaits_subnets: bool,
     /// Other nodes whose hellos arrive.
-    heard_nodes: BTreeSet<NodeName>,
+    heard_nodes: HeardNodes,
     /// Those, and Nodes whose hellos have arrived earlier. A node whose process restarts is silent, and goes on serving.
-    once_heard_nodes: BTreeSet<NodeName>,
+    once_heard_nodes: HeardNodes,
     lost_nodes: BTreeSet<NodeName>,
     /// [`ClusterEvent::NodeWithoutEgressHeard`].
     pub(crate) has_node_without_egress: bool,
@@ -163,8 +165,8 @@ impl Default for Cluster {
             omits_node_labels: false,
             subnets: KnownSubnets::default(),
             awaits_subnets: false,
-            heard_nodes: BTreeSet::new(),
-            once_heard_nodes: BTreeSet::new(),
+            heard_nodes: HeardNodes::new(),
+            once_heard_nodes: HeardNodes::new(),
             lost_nodes: BTreeSet::new(),
             has_node_without_egress: false,
             addresses: ClusterAddresses::default(),
@@ -341,9 +343,14 @@ impl Cluster {
         Affected::Everything
     }
 
-    fn update_heard_nodes(&mut self, nodes: BTreeSet<NodeName>) -> Affected {
-        self.once_heard_nodes.retain(|name| self.nodes.contains_key(name));
-        self.once_heard_nodes.extend(nodes.iter().cloned());
+    fn update_heard_nodes(&mut self, nodes: HeardNodes) -> Affected {
+        self.once_heard_nodes.retain(|name, _| self.nodes.contains_key(name));
+        for (name, interfaces) in &nodes {
+            self.once_heard_nodes
+                .entry(name.clone())
+                .or_default()
+                .extend(interfaces.iter().cloned());
+        }
         // Candidates, and the Events about them, depend on who is heard.
         if !self.subnets.is_empty() || self.needs_node_labels() {
             return Affected::by_replacing(&mut self.heard_nodes, nodes, |_, _| {
@@ -572,11 +579,21 @@ impl Cluster {
 
     /// Returns `true` if hellos of the other node `name` arrive.
     pub(crate) fn is_heard(&self, name: &NodeName) -> bool {
-        self.heard_nodes.contains(name)
+        self.heard_nodes.contains_key(name)
+    }
+
+    /// Returns `true` if they arrive on `interface`. Nodes of different segments may share a second network.
+    pub(crate) fn is_heard_on(&self, name: &NodeName, interface: &InterfaceName) -> bool {
+        self.heard_nodes.get(name).is_some_and(|interfaces| interfaces.contains(interface))
+    }
+
+    /// Returns `true` if they have arrived on `interface` at any time since this process started.
+    pub(crate) fn was_heard_on(&self, name: &NodeName, interface: &InterfaceName) -> bool {
+        self.once_heard_nodes.get(name).is_some_and(|interfaces| interfaces.contains(interface))
     }
 
     /// Returns the other nodes whose hellos have arrived at any time since this process started.
-    pub(crate) const fn once_heard_nodes(&self) -> &BTreeSet<NodeName> {
+    pub(crate) const fn once_heard_nodes(&self) -> &HeardNodes {
         &self.once_heard_nodes
     }
 

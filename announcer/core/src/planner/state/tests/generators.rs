@@ -222,7 +222,8 @@ fn other_hosts() -> impl Strategy<Value = Event> {
         )
     };
     let kind = select(vec![NodeAddressKind::Primary, NodeAddressKind::Additional]);
-    let heard = proptest::collection::btree_set(Just(NodeName("n2".to_owned())), 0..2);
+    let interfaces = proptest::collection::btree_set(interface_name(), 1..3);
+    let heard = proptest::collection::btree_map(Just(NodeName("n2".to_owned())), interfaces, 0..2);
     prop_oneof![
         prop_oneof![
             heard.prop_map(ClusterEvent::HeardNodesChanged),
