@@ -49,6 +49,15 @@ pub(super) async fn settled_owner(peers: &Peers, vips: &[IpAddr]) -> Result<Stri
     .await
 }
 
+/// Returns the order of an upgrade in which the old version hands over to this one. A handover between two old processes
+/// would test nothing of this version.
+async fn owner_last(peers: &Peers, vips: &[IpAddr]) -> Result<Vec<&'static str>> {
+    let owner = settled_owner(peers, vips).await?;
+    let mut nodes = NODES.to_vec();
+    nodes.sort_by_key(|node| *node == owner);
+    Ok(nodes)
+}
+
 async fn roll_with_static_addresses(version: &str) -> Result<()> {
     let old = released::folder(version).await?.join("kube-vip");
     let mut peers = Peers::with_slow_hellos(3).await?;
@@ -64,8 +73,9 @@ async fn roll_with_static_addresses(version: &str) -> Result<()> {
         let both = format!("'{},{}'", vips[0], vips[1]);
         peers.start(node, &(peers.peer_file(node).replace(&VIP.to_string(), &both) + &more))?;
     }
-    for program in [binary("kube-vip")?, old] {
-        for node in NODES {
+    let upgrade = owner_last(&peers, &vips).await?;
+    for (program, order) in [(binary("kube-vip")?, upgrade), (old, NODES.to_vec())] {
+        for node in order {
             replace(&mut peers, node, &program, &vips).await?;
             Session::open(&peers.lan, SocketAddr::new(VIP, 80)).await?.echo().await?;
         }
@@ -94,8 +104,9 @@ async fn roll_with_leased_address(version: &str) -> Result<()> {
     let knows = |status: &announcer_core::status::Status| {
         serde_json::to_string(status).is_ok_and(|text| text.contains(&address.to_string()))
     };
-    for program in [binary("kube-vip")?, old] {
-        for node in NODES {
+    let upgrade = owner_last(&peers, &[address]).await?;
+    for (program, order) in [(binary("kube-vip")?, upgrade), (old, NODES.to_vec())] {
+        for node in order {
             for other in NODES {
                 peers.status(other, "the leased address", knows).await?;
             }
