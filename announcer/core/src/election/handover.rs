@@ -20,7 +20,9 @@ use types::state_machine::Time;
 /// Timeout for the successor to accept.
 const ACCEPT_TIMEOUT: Duration = Duration::from_millis(50);
 /// Timeout for the successor to install and announce all addresses after it has accepted.
-pub(super) const INSTALL_TIMEOUT: Duration = Duration::from_millis(100);
+const INSTALL_TIMEOUT: Duration = Duration::from_millis(100);
+/// Limit of that timeout with slow hellos. A successor does not wait longer for its nftables.
+const MAX_INSTALL_TIMEOUT: Duration = Duration::from_millis(500);
 /// Delay before a group that no successor accepted is offered again.
 const HANDOVER_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// An unresponsive API server loses its clients only if it was healthy and had the address for this time. Otherwise the
@@ -219,6 +221,12 @@ impl HelloElection {
             self.hello_queue.queue_statement(group_id);
         }
     }
+}
+
+/// Returns how long an owner serves beside a successor that has accepted (E29). Users set a long hello `interval` where nodes
+/// pause, and such a pause must not leave the addresses on no node.
+pub(super) fn install_timeout(interval: Duration) -> Duration {
+    interval.saturating_mul(2).clamp(INSTALL_TIMEOUT, MAX_INSTALL_TIMEOUT)
 }
 
 /// Returns the highest-ranking member among those that `is_suitable` accepts.

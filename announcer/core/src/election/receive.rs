@@ -1,7 +1,7 @@
 //! Handles input: hellos, ARP and NDP answers, other frames, and changes of the interface.
 
 use crate::election::address_probe::Responder;
-use crate::election::handover::INSTALL_TIMEOUT;
+use crate::election::handover::install_timeout;
 use crate::election::provisional::CONFIRMATION_TIME;
 use crate::election::timers::Timer;
 use crate::election::{ElectionEvent, HelloElection, ReleaseReason};
@@ -272,13 +272,14 @@ impl HelloElection {
 
     /// Releases a group that another member claims with a higher epoch; the target of a handover is expected to do so.
     fn on_higher_claim(&mut self, now: Time, hello: &Hello, statement: &Statement) {
+        let timeout = install_timeout(self.options.interval);
         let Some(held) = self.held_mut(statement.group) else { return };
         let handover = held.handover.as_mut().filter(|handover| handover.to == hello.sender);
         match handover {
             Some(handover) if statement.state == ReportedState::Acquiring && !handover.accepted => {
                 // The new owner is installing the addresses; until it has finished, ours still serve.
                 handover.accepted = true;
-                handover.until = now + INSTALL_TIMEOUT;
+                handover.until = now + timeout;
                 self.flags.needs_evaluation = true;
             }
             Some(_) if statement.state == ReportedState::Acquiring => {}

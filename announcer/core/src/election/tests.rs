@@ -386,6 +386,25 @@ fn excluded_node_hands_over_its_groups() {
 }
 
 #[test]
+fn owner_waits_longer_for_a_paused_successor_with_slow_hellos() {
+    for (interval_millis, wait_millis) in [(20, 100), (50, 100), (150, 300), (400, 500)] {
+        let mut network = SimulatedNetwork::with_nodes(3);
+        for node in &mut network.nodes {
+            node.election.options.interval = MS * interval_millis;
+        }
+        network.run(SECOND * 5);
+        let owner = network.owner();
+        network.installs_nothing = true;
+        network.set_desired(owner, |desired| desired.health.services = NodeHealth::EXCLUDED);
+        millis_until_takeover(&mut network, owner);
+        network.run(MS * (wait_millis - 10));
+        assert_eq!(network.owners().len(), 2, "interval {interval_millis} ms");
+        network.run(MS * 20);
+        assert_ne!(network.owner(), owner, "interval {interval_millis} ms");
+    }
+}
+
+#[test]
 fn shutdown_without_carrier_does_not_wait() {
     let (mut network, owner) = three_nodes_with_owner();
     let now = network.now;
