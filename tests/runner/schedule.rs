@@ -1,5 +1,5 @@
 //! What runs beside what. The queues follow each other, because addresses rightly move on a segment without processor time. Only the queue
-//! `idle` runs beside them all, with the time that they leave.
+//! `idle` runs beside them, with the time that they leave.
 
 use crate::process::{self, Outcome};
 use crate::report::Report;
@@ -49,7 +49,7 @@ pub(crate) async fn run(jobs: &[Job], logs: &str, report: &Report) -> Result<()>
     let mut terminate = signal(SignalKind::terminate())?;
     let mut hangup = signal(SignalKind::hangup())?;
     tokio::select! {
-        ended = futures::future::try_join(schedule.idle(), schedule.in_real_time()) => ended.map(drop),
+        ended = schedule.all() => ended,
         _ = interrupt.recv() => Ok(()),
         _ = terminate.recv() => Ok(()),
         _ = hangup.recv() => Ok(()),
@@ -57,6 +57,12 @@ pub(crate) async fn run(jobs: &[Job], logs: &str, report: &Report) -> Result<()>
 }
 
 impl Schedule<'_> {
+    async fn all(&self) -> Result<()> {
+        futures::future::try_join(self.idle(), self.in_real_time()).await?;
+        // A host may pause a virtual machine that keeps its processors busy, also with tests of the lowest priority.
+        self.queue(&self.jobs_of(&[Queue::Quiet]), self.processors, &[]).await
+    }
+
     async fn idle(&self) -> Result<()> {
         let wrapper = absolute("tests/idle.sh")?;
         self.queue(&self.jobs_of(&[Queue::Idle]), self.processors, &[&wrapper]).await

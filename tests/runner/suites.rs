@@ -19,6 +19,7 @@ pub(crate) enum Queue {
     Cluster,
     ClusterShared,
     ControlPlanes,
+    Quiet,
 }
 
 pub(crate) enum Selection {
@@ -90,6 +91,7 @@ impl Rule {
             "cluster" => Queue::Cluster,
             "cluster-shared" => Queue::ClusterShared,
             "control-planes" => Queue::ControlPlanes,
+            "quiet" => Queue::Quiet,
             other => bail!("there is no queue {other}"),
         };
         let needs = needs.iter().map(ToString::to_string).collect();
