@@ -394,7 +394,7 @@ fn owner_waits_longer_for_a_paused_successor_with_slow_hellos() {
         }
         network.run(SECOND * 5);
         let owner = network.owner();
-        network.installs_nothing = true;
+        network.installs_paused_until = network.now + SECOND * 5;
         network.set_desired(owner, |desired| desired.health.services = NodeHealth::EXCLUDED);
         millis_until_takeover(&mut network, owner);
         network.run(MS * (wait_millis - 10));

@@ -42,8 +42,8 @@ pub(super) struct SimulatedNetwork {
     pub(super) drops_owner_hellos: bool,
     /// No node has a fence.
     pub(super) is_unfenced: bool,
-    /// No election learns that its addresses are installed or removed.
-    pub(super) installs_nothing: bool,
+    /// Until then no election learns that its addresses are installed or removed.
+    pub(super) installs_paused_until: Time,
     /// What the Leases say; `None` without an API server.
     recorded_owners: Option<Arc<RecordedOwners>>,
     /// Number of ARP probes of all nodes.
@@ -86,7 +86,7 @@ impl SimulatedNetwork {
             multicast: true,
             drops_owner_hellos: false,
             is_unfenced: false,
-            installs_nothing: false,
+            installs_paused_until: Time::START,
             recorded_owners: has_api.then(Arc::default),
             probes: 0,
             forged_hellos: 0,
@@ -249,7 +249,7 @@ impl SimulatedNetwork {
             must_hand_over: false,
             answers_for_all_services: false,
         };
-        if installed_groups != node.installed_groups && !self.installs_nothing {
+        if installed_groups != node.installed_groups && now >= self.installs_paused_until {
             node.installed_groups = installed_groups.clone();
             node.election.handle_input(now, Input::InstalledGroups(installed_groups));
         }
