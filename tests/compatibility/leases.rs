@@ -106,13 +106,18 @@ async fn announcer_resumes_from_recorded_leases() -> Result<()> {
         expose(&segment).await?;
         segment.start_announcer("n1", &SETTINGS)?;
         let before: BTreeMap<String, u64> = serde_json::from_value(recorded["epochs"].clone())?;
-        let now = epochs(&segment, "n1", before.len()).await?;
-        for (claim, epoch) in &before {
-            let taken = now
-                .get(claim)
-                .with_context(|| format!("{claim} of {version} is not in {now:?}"))?;
-            ensure!(taken > epoch, "{claim}: {version} was at {epoch}, this is {taken}");
-        }
+        // A layer 2 takeover does not wait for the Leases. If they arrive after it, the epoch is raised then (E37).
+        wait::answer("epochs above the recorded ones", LATER, || async {
+            let now = epochs(&segment, "n1", before.len()).await?;
+            for (claim, epoch) in &before {
+                let taken = now
+                    .get(claim)
+                    .with_context(|| format!("{claim} of {version} is not in {now:?}"))?;
+                ensure!(taken > epoch, "{claim}: {version} was at {epoch}, this is {taken}");
+            }
+            Ok(())
+        })
+        .await?;
     }
     Ok(())
 }
