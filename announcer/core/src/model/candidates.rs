@@ -198,8 +198,11 @@ fn nodes_in_subnet(
     let nodes = cluster.subnets.nodes_in(subnet, scope);
     // On this segment, hellos show a stopped process sooner than its Lease does. Silence on another network does not:
     // that may be one cable, or a pool that was removed.
-    let is_neighbor =
-        |node: &NodeName| interface.is_some_and(|name| cluster.was_heard_on(node, name));
+    let is_neighbor = |node: &NodeName| match interface {
+        Some(name) => cluster.was_heard_on(node, name),
+        // This node can take nothing, and must not report the address as unannounced when another one has taken it.
+        None => once_heard.contains_key(node),
+    };
     let is_on_this_segment = nodes.iter().any(|node| is_neighbor(node));
     let are_all_silent = nodes.iter().all(|node| {
         if **node == config.node || cluster.is_heard(node) {
