@@ -105,9 +105,16 @@ async fn replaced(segment: &BareSegment, watch: &Watch, owner: &str) -> Result<(
         let group = status.groups.first().context("no group")?;
         ensure!(group.cause.as_deref() == Some("silence"), "{} says {group:?}", status.node);
         ensure!(group.why.as_deref() == Some(&format!("no hello from {owner}")), "{group:?}");
-        let silent =
-            status.members.iter().filter(|member| member.silent).map(|member| member.node.as_str());
-        ensure!(silent.eq([owner]), "{} says {:?}", status.node, status.members);
+    }
+    for node in &others {
+        // A node that has received no frame at all for a while extends the deadline of the owner once (E6).
+        wait::answer(&format!("{node} to call only {owner} silent"), SOON, || async {
+            let members = status(segment, node).await?.members;
+            let silent = members.iter().filter(|member| member.silent);
+            ensure!(silent.map(|member| member.node.as_str()).eq([owner]), "{members:?}");
+            Ok(())
+        })
+        .await?;
     }
     wait::answer("the node without a cable knowing it", SOON, || async {
         let (code, why) = page(segment, owner, "/readyz").await?;
