@@ -1,6 +1,7 @@
 //! Health probes on this host: the API server, the configured health check of the control plane, and kube-proxy.
 
 mod access;
+mod cluster_link;
 mod reason;
 
 use crate::config::control_plane::ControlPlaneHealthCheck;
@@ -35,6 +36,7 @@ type ProbeOutcome = (Input, String);
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let (config, events_tx) = (&context.config, || context.events_tx.clone());
     access::start(context, daemon);
+    cluster_link::start(context, daemon);
     let local_server = context.cluster.as_ref().and_then(|cluster| cluster.local.clone());
     if let Some(server) = local_server.filter(|_| config.planner.control_plane.is_some()) {
         daemon.spawn("API server probe", run_api_server_probe(server, context.clock, events_tx()));

@@ -3,4 +3,5 @@
 pub mod access;
 pub mod api_server;
 pub mod checks;
+pub mod cluster_link;
 pub mod options;

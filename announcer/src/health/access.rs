@@ -123,13 +123,7 @@ pub(super) async fn run_access_check<F: Future<Output = CheckResult>>(
     mut check: impl FnMut() -> F,
     events_tx: mpsc::Sender<Event>,
 ) {
-    let mut reporter = AccessReporter {
-        need,
-        monitor: AccessMonitor::new(schedule),
-        reported: None,
-        reasons: ReasonReporter::new(need, &events_tx),
-        events_tx: events_tx.clone(),
-    };
+    let mut reporter = AccessReporter::new(need, schedule, &events_tx);
     let mut ticks = interval(schedule.interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -153,7 +147,7 @@ pub(super) async fn run_access_check<F: Future<Output = CheckResult>>(
 }
 
 /// Turns the results of one check into events and lines of the log.
-struct AccessReporter {
+pub(super) struct AccessReporter {
     need: Need,
     monitor: AccessMonitor,
     reported: Option<Access>,
@@ -162,7 +156,22 @@ struct AccessReporter {
 }
 
 impl AccessReporter {
-    async fn record(&mut self, result: CheckResult) {
+    pub(super) fn new(
+        need: Need,
+        schedule: AccessSchedule,
+        events_tx: &mpsc::Sender<Event>,
+    ) -> Self {
+        Self {
+            need,
+            monitor: AccessMonitor::new(schedule),
+            reported: None,
+            reasons: ReasonReporter::new(need, events_tx),
+            events_tx: events_tx.clone(),
+        }
+    }
+
+    /// Returns the access after `result`.
+    pub(super) async fn record(&mut self, result: CheckResult) -> Access {
         let access = self.monitor.record(&result);
         let before = self.reported.replace(access);
         let was_lost = before == Some(Access::Lost);
@@ -186,5 +195,6 @@ impl AccessReporter {
                 .send(Event::Health(HealthEvent::AccessChanged(self.need, access)))
                 .await;
         }
+        access
     }
 }

@@ -46,6 +46,17 @@ pub const SLOW_SCHEDULE: AccessSchedule = AccessSchedule {
     passes_after_loss: 5,
 };
 
+/// For the link to the cluster: lost after a second without carrier, which outlasts a reconfigured
+/// interface. The ports of a switch that has restarted may come back many seconds apart.
+pub const LINK_SCHEDULE: AccessSchedule = AccessSchedule {
+    interval: Duration::from_millis(250),
+    timeout: Duration::ZERO,
+    timeouts_per_request: 1,
+    failures_to_lose: 5,
+    passes_to_confirm: 1,
+    passes_after_loss: 121,
+};
+
 /// Result of one check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CheckResult {

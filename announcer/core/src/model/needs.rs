@@ -1,6 +1,6 @@
 //! What a node needs to serve each kind of address in each mode: the table in docs/reference/health.md.
 //!
-//! The uplink is missing here, because it belongs to one interface: without it a node takes no part in that election.
+//! The carrier of an interface with addresses is missing here: without it a node takes no part in that one election.
 
 use crate::model::config::{Config, OwnershipMode};
 use crate::model::state::State;
@@ -64,6 +64,8 @@ pub fn assess(state: &State, config: &Config, cloud: CloudAccess) -> Assessment 
         Some(Access::Lost) if !is_elected => Some(Access::Unsure),
         access => access,
     };
+    // Carrier alone confirms nothing: the checks of the API and of etcd do.
+    let link = access_to(Need::ClusterLink).filter(|access| *access != Access::Confirmed);
     let mut health = NodeHealthByRole::default();
     let mut unmet = Vec::new();
 
@@ -78,8 +80,9 @@ pub fn assess(state: &State, config: &Config, cloud: CloudAccess) -> Assessment 
     // A cloud would move all its addresses for it, and that interrupts them.
     let pool_sessions = access_to(Need::PoolSessions).filter(|_| !config.routed_by_cloud);
     let sessions = bgp_session(is_elected).max(pool_sessions);
-    health.services_access = worse(access_to(Need::Api), sessions);
-    let api = access_to(Need::Api).unwrap_or_default();
+    let api = access_to(Need::Api).max(link);
+    health.services_access = worse(api, sessions);
+    let api = api.unwrap_or_default();
     if health.services_access > api && (pool_sessions.is_some() || has_pool_with_own_mode(state)) {
         if api == Access::Confirmed {
             health.lacks_only_bgp = true;
@@ -96,8 +99,8 @@ pub fn assess(state: &State, config: &Config, cloud: CloudAccess) -> Assessment 
         health.control_plane = checks.server().node_health();
         // A server that does not answer says nothing about its etcd, and may only be busy.
         if checks.server().is_serving() {
-            health.control_plane_access =
-                worse(access_to(Need::Etcd), bgp_session(control_plane.leader_election));
+            let etcd = access_to(Need::Etcd).max(link);
+            health.control_plane_access = worse(etcd, bgp_session(control_plane.leader_election));
         }
         if checks.health_check.is_none() && checks.server == ServerHealth::Down {
             unmet.push(Need::ApiServer);
@@ -147,7 +150,7 @@ fn failed_check(need: Need, state: &State, config: &Config) -> FailedCheck {
         Need::BgpSession | Need::PoolSessions => false,
         // It may have been removed for good, in favour of a network plugin.
         Need::KubeProxy => reason != NO_ANSWER,
-        Need::Etcd | Need::HealthUrl | Need::Api => true,
+        Need::Etcd | Need::HealthUrl | Need::Api | Need::ClusterLink => true,
     };
     FailedCheck { need, reason: reason.to_owned(), is_blocking }
 }

@@ -16,6 +16,8 @@ pub enum Need {
     HealthUrl,
     /// Any API server, for a current view of the cluster.
     Api,
+    /// The link that connects this node to its cluster.
+    ClusterLink,
     /// kube-proxy on this host.
     KubeProxy,
     /// A BGP session with any peer of the settings.
@@ -33,6 +35,7 @@ impl Need {
             Self::Etcd => "the etcd of the API server on this host",
             Self::HealthUrl => "control_plane_health_check_address",
             Self::Api => "the Kubernetes API",
+            Self::ClusterLink => "the link to the cluster",
             Self::KubeProxy => "kube-proxy",
             Self::BgpSession => "the BGP sessions",
             Self::PoolSessions => "the BGP sessions of pools",

@@ -31,6 +31,7 @@ fn failed_check_is_in_readiness_and_status_with_its_reason() {
         (Need::Etcd, HealthEvent::AccessChanged(Need::Etcd, Access::Lost)),
         (Need::HealthUrl, HealthEvent::ControlPlaneHealthChecked(false)),
         (Need::Api, HealthEvent::AccessChanged(Need::Api, Access::Lost)),
+        (Need::ClusterLink, HealthEvent::AccessChanged(Need::ClusterLink, Access::Lost)),
         (Need::KubeProxy, HealthEvent::KubeProxyHealthChanged(false)),
     ] {
         let state = checked([
@@ -58,6 +59,26 @@ fn etcd_counts_only_for_a_control_plane_whose_server_answers() {
         let health = plan(&state, &control_plane_config()).health;
         assert_eq!(health.control_plane_access, expected);
         assert_eq!(health.services_access, Access::Confirmed);
+    }
+}
+
+#[test]
+fn link_to_the_cluster_counts_for_both_roles_and_confirms_nothing() {
+    for (others, link, expected) in [
+        (Some(Access::Confirmed), Access::Lost, Access::Lost),
+        (Some(Access::Confirmed), Access::Unsure, Access::Unsure),
+        (Some(Access::Confirmed), Access::Confirmed, Access::Confirmed),
+        (None, Access::Confirmed, Access::Unsure),
+    ] {
+        let mut events = vec![
+            HealthEvent::ServerHealthChanged(ServerHealth::Healthy),
+            HealthEvent::AccessChanged(Need::ClusterLink, link),
+        ];
+        for need in [Need::Api, Need::Etcd] {
+            events.extend(others.map(|access| HealthEvent::AccessChanged(need, access)));
+        }
+        let health = plan(&checked(events), &control_plane_config()).health;
+        assert_eq!((health.services_access, health.control_plane_access), (expected, expected));
     }
 }
 
