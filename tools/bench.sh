@@ -3,7 +3,7 @@
 # and starts only what these parts need. One that fails does not stop the others; the run ends with a list of all failures.
 #
 #   RESULTS            the folder for PART.log and PART.json (target/bench)
-#   RUNS               repetitions in the parts balancer (20), cables (20), lost-node and lost-many (10), and services (50)
+#   RUNS               repetitions in the parts balancer (20), cables (20), lost-node, lost-many and reboot (10), and services (50)
 #   KUBE_VIP_BIN_DIR   a folder with both programs, to be measured in the place of a new release build
 #   KUBE_VIP_IMAGES    the same with both images; without it they are made of the programs
 #   BENCH_TOOLS        a folder with the programs of `make tools`, which are then not built
@@ -45,6 +45,7 @@ lost-memory     programs,kubernetes                   the same: memory with 10,0
 planned         cluster,servers                       planned moves
 connections     cluster,servers                       open connections during planned moves
 faults          cluster,servers                       killed processes and lost packets, beside keepalived
+reboot          cluster,servers                       a reboot of the owner without a drain, beside keepalived
 cp-at-rest      cluster                               three control planes: memory and processor time
 cp-start        cluster,programs                      three control planes: from the start to the first answer
 cp-cables       cluster,servers                       three control planes: a pulled cable, beside keepalived
@@ -53,7 +54,7 @@ cp-rolling      cluster                               three control planes: roll
 
 declare -A PART_GROUPS=(
   [readme]='lost-node cables memory processor'
-  [segment]='cables planned connections faults switches'
+  [segment]='cables planned connections faults reboot switches'
   [control-plane]='cp-at-rest cp-start cp-cables cp-api-servers cp-rolling'
   [all]=$(awk 'NF { printf "%s ", $1 }' <<<"$PARTS")
 )

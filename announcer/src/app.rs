@@ -10,8 +10,8 @@ use crate::instance_lock::InstanceLock;
 use crate::reload::{self, ConfigSources};
 use crate::{
     address_probes, admin, balancer, bgp, cloud, cluster, dhcp, dns, dsr, egress, election,
-    free_memory, health, leases, lost_nodes, pool_networks, port_mapping, raft, routing_table,
-    standalone, subnets, vip,
+    free_memory, health, leases, lost_nodes, pool_networks, port_mapping, raft, restart_check,
+    routing_table, standalone, subnets, vip,
 };
 use anyhow::Context as _;
 use shared::signals;
@@ -55,6 +55,7 @@ fn start_features(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> 
     standalone::start(context, daemon);
     dns::start(context, daemon);
     health::start(context, daemon);
+    restart_check::start(context, daemon);
     address_probes::start(context, daemon);
     routing_table::start(context, daemon);
     bgp::start(context, daemon);

@@ -37,6 +37,7 @@ pub mod port_mapping;
 pub mod raft;
 pub mod receive_time;
 pub mod reload;
+mod restart_check;
 pub mod routing_table;
 pub(crate) mod standalone;
 mod subnets;

@@ -2,6 +2,7 @@
 
 pub mod addresses;
 pub mod conntrack;
+pub(crate) mod handshake;
 pub mod link_monitor;
 pub(crate) mod netfilter;
 pub mod nftables;

@@ -33,6 +33,16 @@ kill_in() {
   in_node "$node" pkill --signal "$signal" --full "^([^ ]*/)?$program( |\$)" || die "$program does not run on $node"
 }
 
+# shutdown NODE: the first step of a reboot under systemd. All processes get SIGTERM at once, and the kernel goes on. The shells that
+# stand for systemd are spared.
+shut_down_node() {
+  in_node "$1" touch /run/shutting-down
+  # shellcheck disable=SC2016 # for the shell on the node
+  in_node "$1" bash -c 'kill -TERM $(ps -eo pid=,comm= | awk "\$2 !~ /^(bash|sleep|ps|awk)\$/ { print \$1 }") 2>/dev/null || true'
+}
+
+boot_node() { in_node "$1" rm -f /run/shutting-down; }
+
 # The API server ends as in a crash, and the kubelet starts no other without the manifest.
 stop_apiserver() {
   local manifest stopped

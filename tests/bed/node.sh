@@ -157,13 +157,14 @@ export HTTP2_READ_IDLE_TIMEOUT_SECONDS=2 HTTP2_PING_TIMEOUT_SECONDS=1
 # As in kubeadm.yaml: memory for processor time.
 export GOGC=400
 
-# keep_running NAME COMMAND...: a service that is started again when it ends.
+# keep_running NAME COMMAND...: a service that is started again when it ends, unless the node is shutting down.
 keep_running() {
   local log=$folder/$1.log
   shift
   while true; do
     "$@" >>"$log" 2>&1 || true
     sleep 0.2
+    while [[ -e /run/shutting-down ]]; do sleep 0.2; done
   done &
 }
 

@@ -12,5 +12,6 @@ mod failover;
 mod lost_nodes;
 mod planned_moves;
 mod racks_and_dmz;
+mod reboot;
 mod upgrade;
 mod upstream_manifests;

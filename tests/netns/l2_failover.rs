@@ -5,6 +5,7 @@
 
 mod api_faults;
 mod cleanup;
+mod cluster_link;
 mod commands;
 mod control_plane;
 mod default_route;
@@ -20,6 +21,7 @@ mod observability;
 mod pending;
 mod preferred_nodes;
 mod process_pairs;
+mod reboots;
 mod regrouping;
 mod restarts;
 mod standby;

@@ -79,6 +79,17 @@ impl Bed {
         self.script(&["apiserver", "stop", node]).await?;
         Ok(stopped)
     }
+
+    /// Sends SIGTERM to all processes of `node`, as a reboot does. Its kernel goes on, and its
+    /// services start again when the result is dropped.
+    ///
+    /// # Errors
+    /// The script fails.
+    pub async fn shut_down(&self, node: &str) -> Result<ShutDownNode> {
+        let shut_down = ShutDownNode { script: self.script.clone(), node: node.to_owned() };
+        self.script(&["shutdown", node]).await?;
+        Ok(shut_down)
+    }
 }
 
 fn variable(name: &str) -> Result<PathBuf> {
@@ -159,5 +170,18 @@ impl StoppedApiServer {
 impl Drop for StoppedApiServer {
     fn drop(&mut self) {
         put_back(&self.script.to_string_lossy(), &["apiserver", "start", &self.node]);
+    }
+}
+
+/// A node whose processes have ended.
+#[derive(Debug)]
+pub struct ShutDownNode {
+    script: PathBuf,
+    node: String,
+}
+
+impl Drop for ShutDownNode {
+    fn drop(&mut self) {
+        put_back(&self.script.to_string_lossy(), &["boot", &self.node]);
     }
 }

@@ -5,7 +5,7 @@
 //!   vip_owner       the process that owns the VIPs, and how it is killed, stopped or asked to end
 //!   client_probes   two clients: one pings and connects, one asks by ARP who has the VIP
 //!   e2e             the Service on the cluster that the scenarios use
-//!   cable, planned, process, partition, outage   the scenarios
+//!   cable, planned, process, partition, outage, reboot   the scenarios
 //!   api_servers     faults of API servers behind the control-plane VIP
 //! ```
 
@@ -16,6 +16,7 @@ pub mod outage;
 pub mod partition;
 pub mod planned;
 pub mod process;
+pub mod reboot;
 pub mod vip_owner;
 
 use crate::stats::written;

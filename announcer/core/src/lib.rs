@@ -30,6 +30,7 @@ pub mod pool_networks;
 pub mod port_filter;
 pub mod port_mapping;
 pub mod raft;
+pub mod restart_check;
 pub mod status;
 pub mod subnets;
 pub mod vip;

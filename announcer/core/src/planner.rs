@@ -47,6 +47,7 @@ use crate::model::announcement::Announcement;
 use crate::model::bgp_peer::PeerConfig;
 use crate::model::config::{Config, RouterIdSource};
 use crate::model::eligible_service::{AnnotationChanges, Contribution};
+use crate::model::heard_members::OwnersByGroup;
 use crate::model::hello::{Epoch, GroupId, GroupName};
 use crate::model::interface::{InterfaceName, InterfaceVip};
 use crate::model::needs::{FailedCheck, assess};
@@ -68,6 +69,7 @@ use crate::planner::state::{Event, PlannerState};
 use crate::planner::status_limiter::{RemovalLimiter, RewriteLimiter, StatusLimiter};
 use crate::pool_networks::plan::NetworkPlan;
 use crate::port_mapping::plan::PlannedMappings;
+use crate::restart_check::planning::RestartChecks;
 use crate::status::ServiceReport;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -331,6 +333,10 @@ pub struct Plan {
     pub networks: NetworkPlan,
     /// Services with endpoints on lost nodes.
     pub lost_nodes: LostNodesPlan,
+    /// What to try while the process of another owner restarts.
+    pub restart_checks: RestartChecks,
+    /// The groups whose check has failed.
+    pub unserved_groups: OwnersByGroup,
     /// Service statuses that need an update.
     pub status_updates: BTreeMap<ServiceKey, StatusUpdate>,
     /// Addresses to probe before they are written there.
@@ -462,6 +468,7 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
     plan.peer_vips = vip_groups.peer_vips;
     plan.vip_groups = vip_groups.by_interface;
     features.restrict_vip_groups(&mut plan);
+    features.plan_restart_checks(&mut plan, state, config);
     if state.shutting_down {
         plan.sole_vips = sole_vips::find(&plan, all, config);
     }

@@ -11,10 +11,10 @@ use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::api_uplink::{ApiUplink, Way};
 use tests::segment::carrying;
 
-const CONTROL_PLANE: [(&str, &str); 3] =
+pub(super) const CONTROL_PLANE: [(&str, &str); 3] =
     [("cp_enable", "true"), ("svc_enable", "false"), ("address", "198.18.0.200")];
 
-async fn await_owner(segment: &BareSegment, address: IpAddr, node: &str) -> Result<()> {
+pub(super) async fn await_owner(segment: &BareSegment, address: IpAddr, node: &str) -> Result<()> {
     wait::answer(&format!("{address} on {node} alone"), LATER, || async {
         let nodes = carrying(segment, address).await?;
         ensure!(nodes.len() == 1 && nodes.contains(node), "{nodes:?} have it");
@@ -23,7 +23,7 @@ async fn await_owner(segment: &BareSegment, address: IpAddr, node: &str) -> Resu
     .await
 }
 
-async fn await_note(segment: &BareSegment, node: &str, text: &str) -> Result<()> {
+pub(super) async fn await_note(segment: &BareSegment, node: &str, text: &str) -> Result<()> {
     wait::answer(text, LATER, || async {
         let notes = segment.status_of(node).await?.notes;
         ensure!(notes.iter().any(|note| note.contains(text)), "{notes:?}");
@@ -33,7 +33,10 @@ async fn await_note(segment: &BareSegment, node: &str, text: &str) -> Result<()>
 }
 
 /// Starts a proxy to the API server that `node` reaches on its own loopback.
-async fn local_server(segment: &BareSegment, node: &str) -> Result<(ApiProxy, ApiUplink)> {
+pub(super) async fn local_server(
+    segment: &BareSegment,
+    node: &str,
+) -> Result<(ApiProxy, ApiUplink)> {
     let proxy = ApiProxy::start_on(segment.api.client.clone(), Ipv4Addr::LOCALHOST.into()).await?;
     let uplink = ApiUplink::open(segment, node, proxy.address())?;
     Ok((proxy, uplink))

@@ -105,7 +105,7 @@ async fn each_address_stays_on_the_nodes_of_its_subnet() -> Result<()> {
 }
 
 /// Connects `eth1` of all nodes, as to a DMZ.
-async fn add_common_network(segment: &BareSegment) -> Result<()> {
+pub(super) async fn add_common_network(segment: &BareSegment) -> Result<()> {
     shell(segment, "lan", "ip link add br2 up type bridge").await?;
     for node in segment.nodes() {
         let namespace = segment.namespace(node);

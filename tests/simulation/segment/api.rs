@@ -227,6 +227,7 @@ impl Run {
                 ..NodeHealthByRole::default()
             },
             unhealthy_nodes: BTreeMap::new(),
+            unserved_groups: BTreeMap::new(),
             candidate_groups: CandidateGroups::default(),
             peer_vips,
             is_single_node: alone,

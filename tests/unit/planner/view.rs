@@ -52,6 +52,9 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         networks,
         // No node is lost in case files.
         lost_nodes: _,
+        // And no owner restarts.
+        restart_checks: _,
+        unserved_groups: _,
         port_mappings,
         status_updates: statuses,
         label_changes: labels,

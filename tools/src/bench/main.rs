@@ -23,6 +23,7 @@ mod named_pools;
 mod peers;
 mod pool_edit;
 mod pool_failover;
+mod reboot;
 mod report;
 mod scale;
 mod segment;
@@ -81,6 +82,7 @@ async fn measure(part: &str, report: &mut Report) -> Result<()> {
         "lost-many" => lost_node::measure_many(&Cluster::ready().await?, report).await,
         "lost-processor" => lost_node::at_rest::measure_processor(report).await,
         "lost-memory" => lost_node::at_rest::measure_memory(report).await,
+        "reboot" => reboot::measure(&Cluster::ready().await?, report).await,
         "dsr" => dsr::measure(&Cluster::ready().await?, report).await,
         "egress" => egress::measure(&Cluster::ready().await?, report).await,
         "cables" | "planned" | "connections" | "faults" => {

@@ -37,6 +37,7 @@ impl HelloElection {
             service_candidates: service_candidates.collect(),
             has_witnesses: self.members.live(now).count() >= MIN_WITNESSES,
             address_conflicts: self.heard_members.address_conflicts,
+            restarting_owners: self.restarting_owners_to_check(now),
         };
         if heard != *self.heard_members {
             self.heard_members = Arc::new(heard);

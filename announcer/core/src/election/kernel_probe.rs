@@ -96,7 +96,11 @@ impl HelloElection {
     }
 
     /// Returns the wanted groups that `member` claims, and that have no new owner.
-    fn unreplaced_claims(&self, now: Time, member: &Member) -> impl Iterator<Item = GroupId> {
+    pub(super) fn unreplaced_claims(
+        &self,
+        now: Time,
+        member: &Member,
+    ) -> impl Iterator<Item = GroupId> {
         member.claims().map(|(group_id, _)| group_id).filter(move |group_id| {
             let claimant = self.members.claimant(*group_id, now);
             self.desired.groups.contains_key(group_id)

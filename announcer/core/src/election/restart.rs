@@ -8,18 +8,22 @@
 //! ```
 //!
 //! Other members keep asking the kernel of the silent owner, as after any silence, so a node that is lost meanwhile is
-//! replaced. A new process says nothing before it knows what it owns: its first hello would end what the hellos of the old one
+//! replaced. So is one that no longer serves, as during a reboot (`restart_check`). A new process says nothing before it knows what it owns: its first hello would end what the hellos of the old one
 //! promised.
 
+use crate::election::kernel_probe::KernelStatus;
+use crate::election::members::Member;
+use crate::election::ranking::{RankKey, Ranking};
 use crate::election::{GroupState, HelloElection};
 use crate::model::arp_budget::Purpose;
+use crate::model::heard_members::OwnersByGroup;
 use crate::model::hello::GroupId;
 use crate::model::vip_groups::{TakeoverReason, VipGroup};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::Vip;
-use types::kubernetes::Role;
+use types::kubernetes::{NodeHealth, Role};
 use types::state_machine::Time;
 
 /// Longest wait of a new process for the API server, before it takes back what it knows of.
@@ -90,6 +94,40 @@ impl HelloElection {
                 .our_key()
                 .is_some_and(|rank_key| rank_key.health.is_healthy())
             && self.members.all().all(|member| member.answer_time.is_some())
+    }
+
+    /// Returns the groups of restarting members for which this node is next in rank. It checks
+    /// whether they are still served (E34).
+    pub(super) fn restarting_owners_to_check(&self, now: Time) -> OwnersByGroup {
+        let mut owners = OwnersByGroup::new();
+        for member in self.members.all().filter(|member| member.is_restarting(now)) {
+            for group_id in self.unreplaced_claims(now, member) {
+                let Some(group) = self.desired.groups.get(&group_id) else { continue };
+                let ranking = self.ranking(now, group_id, group);
+                if ranking.our_key().is_some_and(|key| ranking.rank(key, Some(member.id)) == 0) {
+                    owners.insert(group_id, member.sender.node.clone());
+                }
+            }
+        }
+        owners
+    }
+
+    /// Returns whether the kernel of the restarting `owner` answers for a group that is not served
+    /// there any more, and that this node can serve (E34).
+    pub(super) fn should_replace_restarting_owner(
+        &self,
+        ranking: Ranking<'_>,
+        our_key: RankKey,
+        owner: &Member,
+    ) -> bool {
+        let Ranking { now, group_id, group, .. } = ranking;
+        let is_unserved = self.desired.unserved_groups.get(&group_id) == Some(&owner.sender.node);
+        // The check has found a listening port here, but an API server listens before it is ready.
+        let can_serve = group.role == Role::Services || our_key.health <= NodeHealth::SLOW;
+        // The answers stand for a witness: a node that is cut off gets no handshake through either.
+        let probe = self.kernel_probes.get(&owner.id);
+        let is_heard = probe.is_some_and(|probe| probe.status(now) == KernelStatus::Alive);
+        is_unserved && owner.is_restarting(now) && can_serve && is_heard
     }
 
     /// Records that a hello has announced the restart.

@@ -162,6 +162,10 @@ impl HelloElection {
             let is_first = ranking.rank(our_key, Some(owner.id)) == 0;
             return if is_first { Decision::StandBy } else { Decision::DoNothing };
         }
+        let reason = TakeoverReason::OwnerSilent(owner.sender.node.clone());
+        if self.should_replace_restarting_owner(ranking, our_key, owner) {
+            return Decision::TakeOver(reason.into());
+        }
         let rank = ranking.rank_to_replace_owner(our_key, owner);
         let probe = self.kernel_probes.get(&owner.id);
         let start = match probe.map(|probe| (probe.status(now), probe.next_probe_at())) {
@@ -182,7 +186,6 @@ impl HelloElection {
         }
         // Since the owner's kernel has stopped answering, which may be long after its process.
         let since = probe.map_or_else(|| owner.suspect_at(), |probe| probe.unanswered_since);
-        let reason = TakeoverReason::OwnerSilent(owner.sender.node.clone());
         let takeover = Takeover { owner_silence: now.since(owner.last_hello_at), ..reason.into() };
         self.require_witness(ranking, since, takeover)
     }

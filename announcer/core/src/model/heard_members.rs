@@ -1,4 +1,4 @@
-//! What the hellos of other members say, for those who read and write Leases.
+//! What the hellos of other members say, for those who read and write Leases or check an owner.
 
 use crate::model::hello::GroupId;
 use crate::model::interface::InterfaceName;
@@ -7,6 +7,9 @@ use types::kubernetes::NodeName;
 
 /// Other nodes, each with the interfaces of this node on which its hellos arrive.
 pub type HeardNodes = BTreeMap<NodeName, BTreeSet<InterfaceName>>;
+
+/// VIP groups, each with the node that owns it.
+pub type OwnersByGroup = BTreeMap<GroupId, NodeName>;
 
 /// What the hellos of other members say.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -26,6 +29,9 @@ pub struct HeardMembers {
     pub has_witnesses: bool,
     /// Number of times that a host without hellos answered for an address of ours: it may be a legacy kube-vip node.
     pub address_conflicts: u64,
+    /// Groups that a restarting owner has left to its kernel, and for which this node is next in
+    /// rank.
+    pub restarting_owners: OwnersByGroup,
 }
 
 impl HeardMembers {
@@ -46,6 +52,7 @@ impl HeardMembers {
             merged.service_candidates.extend(&heard.service_candidates);
             merged.nodes.extend(heard.nodes.iter().cloned());
             merged.has_member_without_egress |= heard.has_member_without_egress;
+            merged.restarting_owners.extend(heard.restarting_owners.clone());
             merged.address_conflicts += heard.address_conflicts;
             has_witnesses = Some(has_witnesses.unwrap_or(true) && heard.has_witnesses);
         }

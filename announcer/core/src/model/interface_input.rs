@@ -1,6 +1,7 @@
 //! State of all interfaces, as passed between the controller, the election and the VIP manager.
 
 use crate::model::forwarding_advert::NodeAddresses;
+use crate::model::heard_members::OwnersByGroup;
 use crate::model::hello::{CandidateGroups, GroupId};
 use crate::model::interface::InterfaceName;
 use crate::model::peer_vip::PeerVipState;
@@ -104,6 +105,8 @@ pub struct DesiredState {
     pub candidate_groups: CandidateGroups,
     /// Outside a cluster, health and preference for each of the groups.
     pub peer_vips: BTreeMap<GroupId, PeerVipState>,
+    /// Groups that a restarting owner has left to its kernel, and does not serve any more.
+    pub unserved_groups: OwnersByGroup,
     /// This is the only node of the cluster.
     pub is_single_node: bool,
     /// The process is shutting down: all groups are handed over.

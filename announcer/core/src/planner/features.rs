@@ -36,6 +36,7 @@ use crate::port_filter::DHCP_CLIENT_PORT;
 use crate::port_mapping::plan::PlannedMappings;
 use crate::port_mapping::record::Outcomes;
 use crate::port_mapping::removal::MappingRemovals;
+use crate::restart_check::planning::{RestartCheckEvent, RestartCheckState};
 use crate::status::{ServiceReport, ServiceStatus};
 use crate::{bgp, dhcp, dsr, egress, lost_nodes, pool_networks, port_mapping};
 use std::collections::BTreeSet;
@@ -65,6 +66,8 @@ pub enum FeatureEvent {
     BgpPeers(Result<NodePeers, String>),
     /// The password files that BGP peers of the ConfigMap name.
     BgpPasswords(PasswordFiles),
+    /// Which owners restart, or which of their groups they do not serve any more.
+    RestartCheck(RestartCheckEvent),
 }
 
 /// The state of each feature.
@@ -80,6 +83,7 @@ pub(super) struct Features {
     cloud: CloudState,
     bgp_peers: DiscoveredPeers,
     bgp_passwords: Passwords,
+    pub(super) restart_check: RestartCheckState,
 }
 
 impl Features {
@@ -110,6 +114,7 @@ impl Features {
             FeatureEvent::Cloud(state) => self.cloud.apply(state),
             FeatureEvent::BgpPeers(peers) => self.bgp_peers.apply(peers),
             FeatureEvent::BgpPasswords(files) => self.bgp_passwords.apply(files),
+            FeatureEvent::RestartCheck(event) => self.restart_check.apply(event),
         }
     }
 
@@ -315,6 +320,12 @@ impl Features {
             self.cloud.give_up_refused(groups);
             pool_networks::planning::give_up_unrouted(groups, &self.network_problems);
         }
+    }
+
+    /// Adds the checks for those VIP groups of `plan` whose owner restarts, and their results.
+    pub(super) fn plan_restart_checks(&self, plan: &mut Plan, state: &State, config: &Config) {
+        plan.restart_checks = self.restart_check.plan(&plan.vip_groups, &state.cluster, config);
+        plan.unserved_groups = self.restart_check.unserved_groups.clone();
     }
 
     /// Adds the DHCP leases to `plan`. They are held by the owners of `groups`, which it completes.

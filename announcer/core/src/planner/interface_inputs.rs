@@ -49,6 +49,7 @@ pub fn interface_inputs(plan: &Plan, all: &PlannerState) -> InterfaceInputs {
             unhealthy_nodes: plan.unhealthy_nodes.clone(),
             candidate_groups: candidate_groups(plan),
             peer_vips: BTreeMap::new(),
+            unserved_groups: plan.unserved_groups.clone(),
             is_single_node: plan.is_only_node,
             shutting_down: state.shutting_down,
         };

@@ -60,6 +60,10 @@ impl PlannerState {
                 let affected = self.apply_pools(event);
                 return affected.and(self.decide_vlans_again());
             }
+            // A pod that replaces another on the same node changes nothing else in a plan.
+            Event::Cluster(event) if self.features.restart_check.is_checking() => {
+                return self.apply_to_cluster(event).and(Affected::NODE);
+            }
             Event::Cluster(event) => return self.apply_to_cluster(event),
             Event::Network(event) => return HostNetwork::update(&mut self.common.network, event),
             Event::Ownership(event) => return self.common.ownership.apply(event),

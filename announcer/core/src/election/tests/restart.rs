@@ -3,8 +3,9 @@
 use super::{ROUND_OF_PROBES_MILLIS, SECOND, millis_until_takeover, three_nodes_with_owner};
 use crate::election::Input;
 use crate::election::tests::network::{MS, SimulatedNetwork, default_group_id};
+use crate::model::heard_members::OwnersByGroup;
 use crate::model::vip_groups::{RESTART_TIME, TakeoverReason};
-use types::kubernetes::NodeHealth;
+use types::kubernetes::{NodeHealth, NodeName, Role};
 use types::state_machine::StateMachine;
 
 /// Returns three nodes whose owner was asked to shut down and has ended.
@@ -63,6 +64,75 @@ fn node_lost_during_restart_is_replaced_after_the_next_probes() {
     network.nodes[owner].kernel_answers = false;
     let elapsed_millis = millis_until_takeover(&mut network, owner);
     assert!(elapsed_millis <= ROUND_OF_PROBES_MILLIS, "{elapsed_millis} ms");
+}
+
+/// Returns the one node that checks whether the restarting `owner` still serves.
+fn checking_node(network: &SimulatedNetwork, owner: usize) -> usize {
+    let checks = |node: &usize| {
+        *node != owner
+            && !network.nodes[*node].election.heard_members().restarting_owners.is_empty()
+    };
+    let [node] = (0..network.nodes.len()).filter(checks).collect::<Vec<_>>()[..] else { panic!() };
+    node
+}
+
+fn report_unserved(network: &mut SimulatedNetwork, node: usize, owner: usize) {
+    let unserved = OwnersByGroup::from([(default_group_id(), NodeName(format!("n{owner}")))]);
+    network.set_desired(node, |desired| desired.unserved_groups = unserved);
+}
+
+#[test]
+fn restarting_owner_that_does_not_serve_is_replaced_at_once() {
+    let (mut network, owner) = network_during_restart();
+    network.run(SECOND);
+    let next = checking_node(&network, owner);
+    report_unserved(&mut network, next, owner);
+    network.run(MS * 2);
+    assert_eq!(network.owner(), next);
+    assert!(network.nodes[next].election.heard_members().restarting_owners.is_empty());
+}
+
+#[test]
+fn failed_check_takes_nothing_from_the_next_process() {
+    let (mut network, owner) = network_during_restart();
+    network.run(SECOND);
+    let next = checking_node(&network, owner);
+    network.start_after(owner);
+    network.run(SECOND * 2);
+    assert!(network.nodes[next].election.heard_members().restarting_owners.is_empty());
+    report_unserved(&mut network, next, owner);
+    network.run(SECOND);
+    assert_eq!(network.owner(), owner);
+}
+
+#[test]
+fn node_that_is_cut_off_takes_nothing_for_a_failed_check() {
+    let (mut network, owner) = network_during_restart();
+    network.run(SECOND);
+    let next = checking_node(&network, owner);
+    network.nodes[next].is_plugged = false;
+    network.run(MS * 600);
+    report_unserved(&mut network, next, owner);
+    network.run(MS * 100);
+    assert!(network.owners().is_empty());
+}
+
+#[test]
+fn control_plane_address_waits_for_a_node_whose_api_server_runs() {
+    let mut network = SimulatedNetwork::with_role(2, Role::ControlPlane, true);
+    network.run(SECOND * 2);
+    let owner = network.owner();
+    let next = 1 - owner;
+    network.set_desired(next, |desired| desired.health.control_plane = NodeHealth::DOWN);
+    network.set_desired(owner, |desired| desired.shutting_down = true);
+    network.run(MS * 150);
+    network.end_process(owner);
+    report_unserved(&mut network, next, owner);
+    network.run(SECOND * 2);
+    assert!(network.owners().is_empty());
+    network.set_desired(next, |desired| desired.health.control_plane = NodeHealth::HEALTHY);
+    network.run(MS * 2);
+    assert_eq!(network.owner(), next);
 }
 
 #[test]

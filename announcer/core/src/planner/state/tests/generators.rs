@@ -86,6 +86,7 @@ pub(crate) enum Subject {
     CloudAssignments,
     PoolNetworks,
     DhcpLeases,
+    RestartChecks,
     /// An initial list that is complete, or the shutdown: never reverted.
     Final(Box<Event>),
 }
@@ -129,6 +130,7 @@ pub(crate) fn subject(event: &Event) -> Subject {
             FeatureEvent::Egress(_) => Subject::Egress,
             FeatureEvent::Cloud(_) => Subject::CloudAssignments,
             FeatureEvent::PoolNetworks(_) => Subject::PoolNetworks,
+            FeatureEvent::RestartCheck(_) => Subject::RestartChecks,
             FeatureEvent::BgpPeers(_) | FeatureEvent::BgpPasswords(_) => Subject::Peers,
         },
         Event::ControlPlaneAddressesResolved(_) => Subject::ControlPlane,
