@@ -27,19 +27,21 @@ async fn address_on_another_link_leaves_a_node_that_alone_is_cut_off() -> Result
     add_common_network(&segment).await?;
     let on = |name: &str| json!({"metadata": {"annotations": {SERVICE_INTERFACE: name}}});
     segment.expose_with("dmz", &[address], segment.nodes(), &on("eth1")).await?;
+    // An interface without carrier that a tenant names keeps no node from taking over.
+    for node in segment.nodes() {
+        shell(&segment, node, "ip link add unused type veth peer name unused-peer").await?;
+    }
+    segment
+        .expose_with("typo", &["203.0.113.101".parse()?], segment.nodes(), &on("unused"))
+        .await?;
     segment.start_announcer("n1", &[])?;
     await_owner(&segment, address, "n1").await?;
     for node in ["n2", "n3"] {
-        shell(&segment, node, "ip link add unused type veth peer name unused-peer").await?;
         segment.start_announcer(node, &[])?;
     }
     segment.settled().await?;
 
     let _first_cut = segment.cut("n1").await?;
-    // An interface without carrier that a tenant names keeps no node from taking over.
-    segment
-        .expose_with("typo", &["203.0.113.101".parse()?], segment.nodes(), &on("unused"))
-        .await?;
     await_note(&segment, "n1", NOTE).await?;
     let owner = wait::answer("the address on another node", LATER, || async {
         let owner = only_holder(&segment, address).await?;

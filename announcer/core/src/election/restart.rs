@@ -122,8 +122,12 @@ impl HelloElection {
     ) -> bool {
         let Ranking { now, group_id, group, .. } = ranking;
         let is_unserved = self.desired.unserved_groups.get(&group_id) == Some(&owner.sender.node);
-        // The check has found a listening port here, but an API server listens before it is ready.
-        let can_serve = group.role == Role::Services || our_key.health <= NodeHealth::SLOW;
+        // The check has found a listening port here. That says nothing about kube-proxy, and an API
+        // server listens before it is ready.
+        let can_serve = match group.role {
+            Role::Services => our_key.health <= NodeHealth::EXCLUDED,
+            Role::ControlPlane => our_key.health <= NodeHealth::SLOW,
+        };
         // The answers stand for a witness: a node that is cut off gets no handshake through either.
         let probe = self.kernel_probes.get(&owner.id);
         let is_heard = probe.is_some_and(|probe| probe.status(now) == KernelStatus::Alive);

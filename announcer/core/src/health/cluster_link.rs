@@ -14,9 +14,12 @@ use std::net::IpAddr;
 /// say has no part in it, or a tenant could make a node fail by naming an unused interface.
 #[must_use]
 pub fn check(state: &State, config: &Config) -> CheckResult {
-    let node = state.cluster.node(&config.node);
-    let node_addresses = node.map(|node| node.addresses.as_slice()).unwrap_or_default();
-    let links = cluster_links(&state.network, node_addresses, !config.arp);
+    let node_addresses = match state.cluster.node(&config.node) {
+        Some(node) => node.addresses.clone(),
+        // A process for the control plane alone watches no Nodes.
+        None => state.cluster.addresses.api_servers().collect(),
+    };
+    let links = cluster_links(&state.network, &node_addresses, !config.arp);
     let has_carrier =
         |name: &&InterfaceName| state.network.interface(name).is_some_and(|link| link.carrier);
     match links.first() {
@@ -34,14 +37,17 @@ fn cluster_links<'a>(
     node_addresses: &[IpAddr],
     is_routed: bool,
 ) -> BTreeSet<&'a InterfaceName> {
-    let is_in_node_subnet = |address: &&HostAddress| {
-        let Ok(subnet) = IpNet::new(address.ip, address.prefix_len) else { return false };
-        address.has_subnet() && node_addresses.iter().any(|ip| subnet.contains(ip))
-    };
     // A network manager removes the addresses of an interface that has lost its carrier.
-    let addresses = network.other_addresses().iter().chain(network.missing_addresses());
-    let mut links: BTreeSet<&InterfaceName> =
-        addresses.filter(is_in_node_subnet).map(|address| &address.interface).collect();
+    let addresses = || network.other_addresses().iter().chain(network.missing_addresses());
+    let find_own =
+        |ip: &IpAddr| addresses().find(|address| address.ip == *ip && !address.may_be_vip());
+    // Only the first counts: a cloud controller lists the addresses of all cards.
+    let Some(own) = node_addresses.iter().find_map(find_own) else { return BTreeSet::new() };
+    let mut links = BTreeSet::new();
+    if own.has_subnet() {
+        let in_same_subnet = addresses().filter(|address| subnet(address) == subnet(own));
+        links.extend(in_same_subnet.map(|address| &address.interface));
+    }
     // Loopback and tunnels have carrier whatever happens to the cables.
     links.retain(|name| network.interface(name).is_some_and(|link| link.mac.is_some()));
     let is_one_of_the_uplinks =
@@ -50,6 +56,10 @@ fn cluster_links<'a>(
         links.extend(network.uplink());
     }
     links
+}
+
+fn subnet(address: &HostAddress) -> Option<IpNet> {
+    Some(IpNet::new(address.ip, address.prefix_len).ok()?.trunc())
 }
 
 #[cfg(test)]
@@ -117,6 +127,17 @@ mod tests {
         for on_no_cable in [("lo", "192.0.2.11/32"), ("wg0", "192.0.2.11/24")] {
             assert_eq!(links(&host(&[on_no_cable, ("eth1", "198.51.100.1/31")]), false), ["eth1"]);
         }
+    }
+
+    #[test]
+    fn idle_bridge_around_the_address_does_not_count() {
+        let network = host(&[("eth0", "192.0.2.11/24"), ("eth2", "192.0.0.1/16")]);
+        assert_eq!(links(&network, false), ["eth0"]);
+    }
+
+    #[test]
+    fn host_without_a_known_address_has_no_link_to_lose() {
+        assert_eq!(links(&host(&[("eth1", "198.51.100.11/24")]), false), [""; 0]);
     }
 
     #[test]

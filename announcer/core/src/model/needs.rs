@@ -150,7 +150,9 @@ fn failed_check(need: Need, state: &State, config: &Config) -> FailedCheck {
         Need::BgpSession | Need::PoolSessions => false,
         // It may have been removed for good, in favour of a network plugin.
         Need::KubeProxy => reason != NO_ANSWER,
-        Need::Etcd | Need::HealthUrl | Need::Api | Need::ClusterLink => true,
+        // If the link is really needed, the checks of the API and of etcd fail, too.
+        Need::ClusterLink => false,
+        Need::Etcd | Need::HealthUrl | Need::Api => true,
     };
     FailedCheck { need, reason: reason.to_owned(), is_blocking }
 }

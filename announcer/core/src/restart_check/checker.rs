@@ -1,7 +1,7 @@
 //! Rounds of TCP handshakes, and when they show that a restarting owner has stopped serving.
 //!
-//! A takeover from a node without a process moves all its addresses and ends their connections.
-//! So a mere restart must never look like a failure, whatever a tenant's pod or a firewall does.
+//! A takeover from a node without a process moves all its addresses on the interface, and ends
+//! their connections. So neither a filter nor the broken pod of one tenant may look like a reboot.
 
 use crate::model::heard_members::OwnersByGroup;
 use crate::model::hello::GroupId;
@@ -14,9 +14,9 @@ use types::state_machine::{StateMachine, Time};
 pub const ROUND_INTERVAL: Duration = Duration::from_millis(200);
 /// Failed rounds in a row after which the owner does not serve. Fewer may be lost packets.
 const FAILED_ROUNDS: u32 = 4;
-/// Time for which the next process is awaited although the pods of a Service have failed, while
-/// kube-proxy of the owner runs. That process hands over this Service alone.
-pub(super) const NEXT_PROCESS_WAIT: Duration = Duration::from_secs(10);
+/// The same while kube-proxy of the owner runs. The node is not shutting down then, and its next
+/// process gets ten seconds to hand over the failed Service alone.
+const FAILED_ROUNDS_BESIDE_PROXY: u32 = 50;
 
 /// Result of the handshakes with a list of targets. The best of them is the highest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,10 +68,9 @@ pub struct Checker {
 #[derive(Debug, Clone)]
 struct RunningCheck {
     planned: RestartCheck,
-    started_at: Time,
     next_round_at: Time,
     is_awaiting_result: bool,
-    /// A handshake has reached the owner's side, so no filter is in the way.
+    /// One of the targets on the owner has answered, so no filter is in the way.
     was_reached: bool,
     failed_rounds: u32,
     is_unserved: bool,
@@ -90,7 +89,11 @@ impl Checker {
         for (id, planned) in planned {
             let check = match before.remove(&id) {
                 Some(known) if known.planned.owner == planned.owner => {
-                    RunningCheck { planned, ..known }
+                    // A new pod may be behind a filter that the old one was not.
+                    let mut new_targets = planned.targets.on_owner.iter();
+                    let was_reached = known.was_reached
+                        && new_targets.all(|new| known.planned.targets.on_owner.contains(new));
+                    RunningCheck { planned, was_reached, ..known }
                 }
                 _ => RunningCheck::new(now, planned),
             };
@@ -103,7 +106,6 @@ impl RunningCheck {
     const fn new(now: Time, planned: RestartCheck) -> Self {
         Self {
             planned,
-            started_at: now,
             next_round_at: now,
             is_awaiting_result: false,
             was_reached: false,
@@ -121,19 +123,27 @@ impl RunningCheck {
         targets.clone()
     }
 
-    fn record(&mut self, now: Time, result: RoundResult) {
+    fn record(&mut self, result: RoundResult) {
         self.is_awaiting_result = false;
-        self.was_reached |= result.on_owner != Handshake::Unanswered;
+        if result.on_owner != Handshake::Unanswered && !self.planned.targets.on_owner.is_empty() {
+            self.was_reached = true;
+        }
         // A network policy may drop the handshakes of nodes, and admit those of clients.
         let has_failed = result.on_owner != Handshake::Accepted && self.was_reached;
         self.failed_rounds = if has_failed { self.failed_rounds.saturating_add(1) } else { 0 };
+        // At a reboot kube-proxy ends with the pods.
+        let needed = if result.proxy == Handshake::Accepted {
+            FAILED_ROUNDS_BESIDE_PROXY
+        } else {
+            FAILED_ROUNDS
+        };
+        // If the owner's own address is silent, too, the fault may be on this side: its kernel is
+        // probed on the link of the VIP, which need not be the link to the cluster.
+        let is_cut_off =
+            result.on_owner == Handshake::Unanswered && result.proxy == Handshake::Unanswered;
         // A port on which nothing listens anywhere is no fault of the owner.
         let is_served_here = result.on_this_node == Handshake::Accepted;
-        // At a reboot kube-proxy ends with the pods. While it runs, only this Service has failed.
-        let awaits_next_process =
-            result.proxy == Handshake::Accepted && now < self.started_at + NEXT_PROCESS_WAIT;
-        self.is_unserved =
-            self.failed_rounds >= FAILED_ROUNDS && is_served_here && !awaits_next_process;
+        self.is_unserved = self.failed_rounds >= needed && !is_cut_off && is_served_here;
     }
 }
 
@@ -148,7 +158,7 @@ impl StateMachine for Checker {
                 if let Some(check) = self.checks.get_mut(&group)
                     && check.is_awaiting_result
                 {
-                    check.record(now, result);
+                    check.record(result);
                 }
             }
         }

@@ -13,11 +13,11 @@ use std::sync::Arc;
 use types::address::Vip;
 use types::kubernetes::{NodeName, Protocol, Role, Service, TrafficPolicy};
 
-/// Limit of the groups of Services that are checked for one owner. A sample is enough, because
-/// its kernel gives up all addresses when one is taken.
-pub(super) const MAX_GROUPS_PER_OWNER: usize = 16;
+/// Limit of the groups of Services that are checked for one owner and interface. A sample is enough,
+/// because its kernel gives up all addresses there when one is taken.
+const MAX_GROUPS_PER_OWNER: usize = 16;
 /// Limit of the ports of pods that are tried on one node for one group.
-pub(super) const MAX_TARGETS: usize = 4;
+const MAX_TARGETS: usize = 4;
 
 /// The checks of this node.
 pub type RestartChecks = BTreeMap<GroupId, RestartCheck>;
@@ -80,10 +80,11 @@ impl RestartCheckState {
         config: &Config,
     ) -> RestartChecks {
         let mut checks = RestartChecks::new();
-        let mut counts: BTreeMap<&NodeName, usize> = BTreeMap::new();
+        let mut counts: BTreeMap<(&NodeName, &InterfaceName), usize> = BTreeMap::new();
         for (id, owner) in &self.restarting_owners {
-            let Some(group) = groups.values().find_map(|groups| groups.get(id)) else { continue };
-            let count = counts.entry(owner).or_default();
+            let found = groups.iter().find_map(|(name, groups)| Some((name, groups.get(id)?)));
+            let Some((interface, group)) = found else { continue };
+            let count = counts.entry((owner, interface)).or_default();
             let targets = match group.role {
                 Role::ControlPlane => control_plane_targets(group, config),
                 Role::Services if *count >= MAX_GROUPS_PER_OWNER => None,

@@ -1,7 +1,7 @@
 use crate::model::hello::GroupId;
 use crate::restart_check::checker::Handshake::{Accepted, Refused, Unanswered};
 use crate::restart_check::checker::{
-    Checker, Handshake, Input, NEXT_PROCESS_WAIT, ROUND_INTERVAL, RoundResult, StartRound,
+    Checker, Handshake, Input, ROUND_INTERVAL, RoundResult, StartRound,
 };
 use crate::restart_check::planning::{RestartCheck, Targets};
 use std::collections::BTreeSet;
@@ -77,12 +77,7 @@ fn pod_that_vanishes_counts_once_it_has_answered() {
 }
 
 #[test]
-fn upgrade_of_kube_proxy_moves_nothing() {
-    assert_eq!(unserved_after(&"a".repeat(150), Accepted, Refused), None);
-}
-
-#[test]
-fn lost_handshakes_move_nothing() {
+fn lost_handshakes_during_an_upgrade_of_kube_proxy_move_nothing() {
     assert_eq!(unserved_after(&"auuu".repeat(40), Accepted, Refused), None);
 }
 
@@ -99,7 +94,36 @@ fn port_on_which_no_pod_listens_moves_nothing() {
 
 #[test]
 fn failed_pod_beside_a_running_kube_proxy_waits_for_the_next_process() {
-    assert_eq!(unserved_after(&"r".repeat(150), Accepted, Accepted), Some(NEXT_PROCESS_WAIT));
+    for good_rounds in [0, 60] {
+        let rounds = "a".repeat(good_rounds) + &"r".repeat(60);
+        let expected = ROUND_INTERVAL * u32::try_from(good_rounds + 49).unwrap();
+        assert_eq!(unserved_after(&rounds, Accepted, Accepted), Some(expected));
+    }
+}
+
+#[test]
+fn node_that_reaches_nothing_on_the_owner_takes_nothing() {
+    assert_eq!(unserved_after(&format!("a{}", "u".repeat(150)), Accepted, Unanswered), None);
+}
+
+#[test]
+fn new_pod_behind_a_filter_is_no_failure() {
+    let mut checker = Checker::default();
+    plan(&mut checker, Time::START, "n1", service_targets());
+    play(&mut checker, "a", Accepted, Refused);
+    let new_pod = Targets { on_owner: target("10.244.1.3:8080"), ..service_targets() };
+    plan(&mut checker, Time::START, "n1", new_pod);
+    assert_eq!(play(&mut checker, &"u".repeat(150), Accepted, Refused), None);
+}
+
+#[test]
+fn pod_that_leaves_the_endpoints_is_a_failure() {
+    let mut checker = Checker::default();
+    plan(&mut checker, Time::START, "n1", service_targets());
+    play(&mut checker, "a", Accepted, Refused);
+    let no_pod = Targets { on_owner: BTreeSet::new(), ..service_targets() };
+    plan(&mut checker, Time::START, "n1", no_pod);
+    assert_eq!(play(&mut checker, "rrrr", Accepted, Refused), Some(ROUND_INTERVAL * 4));
 }
 
 #[test]

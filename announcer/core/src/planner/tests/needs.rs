@@ -31,7 +31,6 @@ fn failed_check_is_in_readiness_and_status_with_its_reason() {
         (Need::Etcd, HealthEvent::AccessChanged(Need::Etcd, Access::Lost)),
         (Need::HealthUrl, HealthEvent::ControlPlaneHealthChecked(false)),
         (Need::Api, HealthEvent::AccessChanged(Need::Api, Access::Lost)),
-        (Need::ClusterLink, HealthEvent::AccessChanged(Need::ClusterLink, Access::Lost)),
         (Need::KubeProxy, HealthEvent::KubeProxyHealthChanged(false)),
     ] {
         let state = checked([
