@@ -15,7 +15,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/setup/kernel.sh
 . tests/setup/lacking.sh
 
-KEYS=(root tools servers kubernetes old-kubernetes cluster helm prometheus release vm packaging debian-roots lint-tools)
+KEYS=(root tools servers network-managers kubernetes old-kubernetes cluster helm prometheus release vm packaging debian-roots lint-tools)
 
 check() {
   local compilers all packages
@@ -44,7 +44,7 @@ fetch() {
   local name
   [[ -n ${COMPILE_TOOLS:-} ]] || export PACKAGES_ONLY=1
   attempt 'some tools' install_tools
-  for name in tools cluster servers; do attempt "the packages for $name" unpack_set "$name"; done
+  for name in tools cluster servers network-managers; do attempt "the packages for $name" unpack_set "$name"; done
   attempt Kubernetes fetch_kubernetes
   for name in helm prometheus promtool; do attempt "$name" tools/program.sh "$name"; done
   if tests/released.sh --available last; then attempt 'the last release' tests/released.sh last; fi

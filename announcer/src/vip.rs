@@ -1,6 +1,7 @@
 //! VIPs on interfaces: addresses and gratuitous ARP. Its nftables thread runs fence, port filter and forwarding, which an address
 //! waits for.
 
+mod address_order;
 pub mod gratuitous_arp;
 mod host_addresses;
 pub mod manager;

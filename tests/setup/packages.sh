@@ -47,6 +47,10 @@ declare -A PACKAGE_SETS=(
     redis-tools
     systemd systemd-analyze systemd-networkd
     ufw ufw'
+  [network-managers]='
+    dbus-daemon dbus-daemon
+    network-manager NetworkManager nmcli
+    systemd networkctl'
   [packaging]='
     docker-registry docker-registry
     golang-github-containers-common

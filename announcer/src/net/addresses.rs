@@ -66,6 +66,15 @@ impl AddressMark {
     }
 }
 
+/// The copy of a VIP has a peer address in this /24, by which the kernel tells it from the VIP. The
+/// last octet is the mark: with the same peer, the copies of two instances would be deleted together.
+const COPY_PEER_PREFIX: [u8; 3] = [169, 254, 22];
+
+/// Returns whether an address with this `peer` is a copy that [`AddressClient::move_to_end`] adds.
+pub(crate) fn is_peer_of_copy(peer: IpAddr) -> bool {
+    matches!(peer, IpAddr::V4(peer) if peer.octets().starts_with(&COPY_PEER_PREFIX))
+}
+
 /// The loopback interface.
 const LOOPBACK: &str = "lo";
 /// Requests in one datagram. After each system call that adds IPv4 addresses, a kernel thread checks the lifetimes of all. Many more
@@ -201,6 +210,81 @@ impl AddressClient {
             .collect()
     }
 
+    /// Puts the IPv4 `addresses` behind the other primary addresses of their interfaces, to expire
+    /// after `valid`. As with [`Self::renew`], the caller has to know that they are still wanted.
+    ///
+    /// The kernel cannot move an address, so each is removed and added. Meanwhile a copy keeps it
+    /// local: no packet is refused, and routes with that source stay. All four requests are in one
+    /// datagram, so no copy is left when this process is killed.
+    ///
+    /// # Errors
+    /// One [`ChangeAddressError`] for each address that was not added again.
+    pub async fn move_to_end(
+        &self,
+        addresses: &[InterfaceAddress],
+        valid: Duration,
+    ) -> Vec<ChangeAddressError> {
+        use RouteNetlinkMessage::{DelAddress, NewAddress};
+        let mut errors = Vec::new();
+        for address in addresses {
+            let add = self.new_address_message(address, valid);
+            let remove = address_message(address);
+            let requests = [
+                (NewAddress(self.for_copy(add.clone())), NLM_F_CREATE | NLM_F_EXCL),
+                (DelAddress(remove.clone()), 0),
+                (NewAddress(add), NLM_F_CREATE | NLM_F_EXCL),
+                (DelAddress(self.for_copy(remove)), 0),
+            ];
+            // A network manager may remove both in between; only the addition has to succeed.
+            if let Some(Err(source)) = self.request_all(requests).await.into_iter().nth(2) {
+                errors.push(ChangeAddressError::Add {
+                    interface: address.interface.0.clone(),
+                    ip: address.ip,
+                    length: address.prefix_len,
+                    source,
+                });
+            }
+        }
+        errors
+    }
+
+    /// Changes a message about a VIP into one about its copy.
+    fn for_copy(&self, mut message: AddressMessage) -> AddressMessage {
+        let [first, second, third] = COPY_PEER_PREFIX;
+        for attribute in &mut message.attributes {
+            if let AddressAttribute::Address(peer) = attribute {
+                *peer = Ipv4Addr::new(first, second, third, self.mark.0).into();
+            }
+        }
+        message
+    }
+
+    /// Sends `requests` with their flags in one datagram, and returns the result of each.
+    async fn request_all(
+        &self,
+        requests: impl IntoIterator<Item = (RouteNetlinkMessage, u16)>,
+    ) -> Vec<io::Result<()>> {
+        let mut messages = Vec::new();
+        for (request, flags) in requests {
+            let mut message = NetlinkMessage::from(request);
+            message.header.flags = NLM_F_REQUEST | NLM_F_ACK | flags;
+            messages.push(message);
+        }
+        let count = messages.len();
+        let responses = self.handle.request_batch(messages, SocketAddr::new(0, 0));
+        let mut responses = futures::stream::iter(responses).flatten();
+        let mut results = Vec::new();
+        // The kernel answers each request in turn, also after one has failed.
+        for _ in 0..count {
+            results.push(match responses.next().await.map(|response| response.payload) {
+                Some(NetlinkPayload::Error(answer)) if answer.code.is_none() => Ok(()),
+                Some(NetlinkPayload::Error(answer)) => Err(answer.to_io()),
+                _ => Err(io::Error::other("no response on the netlink socket")),
+            });
+        }
+        results
+    }
+
     /// Sends a `request` for each of `addresses`, and returns those that have failed.
     async fn request_each<'a>(
         &self,
@@ -210,19 +294,9 @@ impl AddressClient {
     ) -> Vec<(&'a InterfaceAddress, io::Error)> {
         let mut failures = Vec::new();
         for batch in addresses.chunks(REQUESTS_PER_DATAGRAM) {
-            let mut messages = Vec::from_iter(batch.iter().map(&request).map(NetlinkMessage::from));
-            for message in &mut messages {
-                message.header.flags = NLM_F_REQUEST | NLM_F_ACK | flags;
-            }
-            let responses = self.handle.request_batch(messages, SocketAddr::new(0, 0));
-            let mut responses = futures::stream::iter(responses).flatten();
-            // The kernel answers each request in turn, also after one has failed.
-            for address in batch {
-                let error = match responses.next().await.map(|response| response.payload) {
-                    Some(NetlinkPayload::Error(answer)) => answer.code.map(|_| answer.to_io()),
-                    _ => Some(io::Error::other("no response on the netlink socket")),
-                };
-                failures.extend(error.map(|error| (address, error)));
+            let requests = Vec::from_iter(batch.iter().map(|address| (request(address), flags)));
+            for (address, result) in batch.iter().zip(self.request_all(requests).await) {
+                failures.extend(result.err().map(|error| (address, error)));
             }
         }
         failures

@@ -1,4 +1,4 @@
-//! Lists and deletes conntrack entries of our addresses.
+//! Lists, deletes and replaces conntrack entries of our addresses.
 //!
 //! All entries of a family are dumped, and matching ones are deleted one by one: that handles any number of addresses
 //! at once, in any of the four places where an entry has one, and works with every kernel. Requires CAP_NET_ADMIN.
@@ -49,6 +49,48 @@ pub(crate) fn flush_udp_flows(destinations: &BTreeSet<SocketAddr>) -> io::Result
         let ([_, to, ..], [_, port, ..]) = (entry.addresses, entry.ports);
         i32::from(entry.protocol) == libc::IPPROTO_UDP
             && destinations.contains(&SocketAddr::new(to, port))
+    })
+}
+
+/// Lets the connections that are masqueraded to one of the IPv4 `addresses` outlast its removal.
+///
+/// The kernel deletes the entries that MASQUERADE has made together with their address. It keeps
+/// an entry with the same translation that was created by a request.
+pub(crate) fn keep_masqueraded_connections(addresses: &BTreeSet<IpAddr>) -> io::Result<()> {
+    let socket = NetfilterSocket::open()?;
+    let deadline = Instant::now() + FLUSH_TIMEOUT;
+    let mut found = Vec::new();
+    for_each_entry(&socket, Family::V4, deadline, |entry| {
+        let [from, .., answer_to] = entry.addresses;
+        if addresses.contains(&answer_to) && from != answer_to && !entry.is_closed_tcp {
+            found.push(entry);
+        }
+    })?;
+    for entry in &found {
+        replace_entry(&socket, entry)?;
+        check_deadline(deadline)?;
+    }
+    Ok(())
+}
+
+fn replace_entry(socket: &NetfilterSocket, entry: &ConntrackEntry) -> Result<(), NetfilterError> {
+    let first = socket.reserve_sequences(2);
+    let Some(requests) = conntrack::replace_requests(entry, first) else { return Ok(()) };
+    socket.exchange(&requests, |datagram| {
+        for report in ConntrackMessages::new(datagram) {
+            let (sequence, message) = report?;
+            if sequence != first.wrapping_add(1) {
+                continue;
+            }
+            return match message {
+                // With EEXIST a packet has created the entry first.
+                ConntrackMessage::Error { errno } if errno != libc::EEXIST => {
+                    Err(io::Error::from_raw_os_error(errno).into())
+                }
+                _ => Ok(true),
+            };
+        }
+        Ok(false)
     })
 }
 

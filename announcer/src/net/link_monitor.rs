@@ -18,6 +18,7 @@ use announcer_core::model::host_network::HostNetwork;
 use announcer_core::model::host_network::NetworkEvent;
 use announcer_core::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
 use announcer_core::model::links::{InterfaceKind, KernelInterface, Links, carrier_recovery_time};
+use announcer_core::vip::address_order::{AddressKind, ListedAddress};
 use announcer_core::wire::netlink::{
     NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR, RawMessage, RawMessages, encode_message,
     errno,
@@ -129,6 +130,56 @@ pub async fn run_link_monitor(
                 tokio::time::sleep(REOPEN_DELAY).await;
             }
         }
+    }
+}
+
+/// Returns the IPv4 addresses of all interfaces in the order of the kernel, which events do not
+/// tell. Addresses with `mark` are ours.
+pub(crate) async fn list_ipv4_addresses(
+    mark: AddressMark,
+) -> Result<Vec<ListedAddress>, LinkMonitorError> {
+    let header = [u8::try_from(libc::AF_INET).unwrap_or_default(), 0, 0, 0, 0, 0, 0, 0];
+    let dumped = DumpSocket::open_socket()?.dump(libc::RTM_GETADDR, "addresses", &header).await?;
+    let mut listed = Vec::new();
+    for kernel_event in dumped {
+        let NetlinkEvent::AddressUpdated(address) = kernel_event else { continue };
+        let IpAddr::V4(ip) = address.ip else { continue };
+        let kind = if owner(&address, mark) == AddressOwner::ThisProgram {
+            AddressKind::OurVip
+        } else if address.temporary {
+            AddressKind::OtherVip
+        } else {
+            AddressKind::Host
+        };
+        let KernelAddress { index, length: prefix_len, scope, secondary, .. } = address;
+        listed.push(ListedAddress { index, ip, prefix_len, scope, is_secondary: secondary, kind });
+    }
+    Ok(listed)
+}
+
+/// Returns the addresses that any instance has installed on this host.
+pub(crate) async fn list_vips() -> Result<BTreeSet<IpAddr>, LinkMonitorError> {
+    let mut vips = BTreeSet::new();
+    let mut socket = DumpSocket::open_socket()?;
+    for kernel_event in socket.dump(libc::RTM_GETADDR, "addresses", &[0; 8]).await? {
+        // VIPs are deprecated host prefixes.
+        if let NetlinkEvent::AddressUpdated(KernelAddress { ip, length, temporary: true, .. }) =
+            kernel_event
+            && (ip.is_ipv4() || length == 128)
+        {
+            vips.insert(ip);
+        }
+    }
+    Ok(vips)
+}
+
+fn owner(address: &KernelAddress, mark: AddressMark) -> AddressOwner {
+    // The original kube-vip uses the same mark, and its addresses have no lifetime.
+    let is_marked = address.protocol == Some(mark.0) || address.metric == Some(mark.metric());
+    if is_marked && !address.permanent {
+        AddressOwner::ThisProgram
+    } else {
+        AddressOwner::OtherProgram
     }
 }
 
@@ -285,6 +336,9 @@ pub(crate) struct KernelState {
     reported_down: BTreeSet<u32>,
     /// Interfaces that count as having carrier while their bond changes its cable, and until when.
     held_carriers: BTreeMap<u32, Instant>,
+    /// VIPs that have a copy while they are added again, with whether they are removed just now.
+    /// They are not reported as removed, so nothing announces them again or withdraws them.
+    copied: BTreeMap<(u32, IpAddr, u8), bool>,
     /// The default routes, the preferred one first; empty until they are read.
     default_routes: Vec<DefaultRoute>,
     reported_uplink: Option<InterfaceName>,
@@ -307,6 +361,7 @@ impl KernelTables {
                 self.links.insert(link.interface.index, link);
             }
             NetlinkEvent::AddressUpdated(address) => {
+                // A copy stands for its VIP, which may be missing at this moment.
                 self.addresses.insert(address.key(), address);
             }
             _ => {}
@@ -322,6 +377,7 @@ impl KernelState {
             tables: KernelTables::default(),
             reported_down: BTreeSet::new(),
             held_carriers: BTreeMap::new(),
+            copied: BTreeMap::new(),
             default_routes: Vec::new(),
             reported_uplink: None,
             reported_default: None,
@@ -340,8 +396,29 @@ impl KernelState {
                 }
                 Vec::new()
             }
-            NetlinkEvent::AddressUpdated(address) => self.handle_address_updated(address),
-            NetlinkEvent::AddressRemoved(address) => self.handle_address_removed(address),
+            NetlinkEvent::AddressUpdated(address) if address.copy => {
+                self.copied.insert(address.key(), false);
+                Vec::new()
+            }
+            NetlinkEvent::AddressRemoved(address) if address.copy => {
+                if self.copied.remove(&address.key()) == Some(true) {
+                    return self.handle_address_removed(address);
+                }
+                Vec::new()
+            }
+            NetlinkEvent::AddressUpdated(address) => {
+                if let Some(is_removed) = self.copied.get_mut(&address.key()) {
+                    *is_removed = false;
+                }
+                self.handle_address_updated(address)
+            }
+            NetlinkEvent::AddressRemoved(address) => {
+                if let Some(is_removed) = self.copied.get_mut(&address.key()) {
+                    *is_removed = true;
+                    return Vec::new();
+                }
+                self.handle_address_removed(address)
+            }
             NetlinkEvent::DefaultRouteAdded(_)
             | NetlinkEvent::DefaultRouteRemoved
             | NetlinkEvent::Other => Vec::new(),
@@ -382,6 +459,7 @@ impl KernelState {
     /// moved to another interface is never reported twice.
     fn replace(&mut self, listed: KernelTables) -> Vec<NetworkEvent> {
         self.held_carriers.clear();
+        self.copied.clear();
         let known = self.tables.links.values().map(|known| &known.interface);
         let renamed_or_gone = |link: &&Interface| {
             listed.links.get(&link.index).is_none_or(|new| new.interface.name != link.name)
@@ -591,16 +669,9 @@ impl KernelState {
     }
 
     fn host_address(&self, address: KernelAddress) -> Option<HostAddress> {
-        let KernelAddress { index, ip, length, protocol, metric, temporary: passing, permanent } =
-            address;
+        let KernelAddress { index, ip, length, temporary: passing, .. } = address;
         let link = self.interface_name(index)?;
-        // The original kube-vip uses the same mark, and its addresses have no lifetime.
-        let is_marked = protocol == Some(self.mark.0) || metric == Some(self.mark.metric());
-        let owner = if is_marked && !permanent {
-            AddressOwner::ThisProgram
-        } else {
-            AddressOwner::OtherProgram
-        };
+        let owner = owner(&address, self.mark);
         Some(HostAddress { interface: link, ip, prefix_len: length, owner, is_temporary: passing })
     }
 }

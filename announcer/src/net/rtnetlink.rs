@@ -15,6 +15,7 @@
 
 mod link_info;
 
+use crate::net::addresses::is_peer_of_copy;
 use announcer_core::model::interface::{Interface, InterfaceName};
 use announcer_core::model::links::{KernelInterface, PortState};
 use announcer_core::wire::netlink::{AttributeIter, RawMessage};
@@ -50,6 +51,7 @@ pub(crate) enum NetlinkEvent {
 
 /// An address as the kernel reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact by itself")]
 pub(crate) struct KernelAddress {
     pub(crate) index: u32,
     pub(crate) ip: IpAddr,
@@ -62,6 +64,12 @@ pub(crate) struct KernelAddress {
     pub(crate) temporary: bool,
     /// Whether it has no lifetime.
     pub(crate) permanent: bool,
+    /// `ifa_scope`.
+    pub(crate) scope: u8,
+    /// Whether it is an IPv4 address that is not the first of its subnet.
+    pub(crate) secondary: bool,
+    /// Whether it is the copy that keeps a VIP local while some instance adds that again.
+    pub(crate) copy: bool,
 }
 
 impl KernelAddress {
@@ -157,7 +165,7 @@ fn decode_interface(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
 
 fn decode_address(payload: &[u8]) -> Option<KernelAddress> {
     let (header, attributes) = payload.split_first_chunk::<8>()?;
-    let [family, length, flags, _, i0, i1, i2, i3] = *header;
+    let [family, length, flags, scope, i0, i1, i2, i3] = *header;
     let (mut local, mut other_end, mut protocol, mut metric) = (None, None, None, None);
     for (kind, value) in AttributeIter::new(attributes).flatten() {
         match kind {
@@ -185,6 +193,9 @@ fn decode_address(payload: &[u8]) -> Option<KernelAddress> {
         metric,
         temporary,
         permanent: has(libc::IFA_F_PERMANENT),
+        scope,
+        secondary: ip.is_ipv4() && has(libc::IFA_F_SECONDARY),
+        copy: other_end.is_some_and(|peer| peer != ip && is_peer_of_copy(peer)),
     })
 }
 

@@ -12,6 +12,7 @@ use crate::net::addresses::{AddressClient, AddressMark, ChangeAddressError};
 use crate::net::link_monitor::{self, LinkMonitorMetrics};
 use crate::net::strict_arp::{StrictArpCheck, has_ipvs_without_strict_arp};
 use crate::port_filter::PortFilterManager;
+use crate::vip::address_order::AddressOrder;
 use crate::vip::gratuitous_arp::{AnnounceMetrics, Announcer};
 use crate::vip::host_addresses::HostAddresses;
 use crate::vip::state::{InstalledState, RoutedVips, TakeoverTimer};
@@ -170,6 +171,7 @@ async fn run_vip_manager(
     let (events_tx, events_rx) = mpsc::channel(INTERFACE_EVENT_QUEUE);
     let VipManagerOutputs { installed_tx, network_tx } = outputs;
     let network_rx = network_tx.subscribe();
+    let address_order = AddressOrder::new(mark, metrics.links.clone());
     let _link_monitor = AbortOnDrop::spawn(
         "link monitor",
         link_monitor::run_link_monitor(mark, events_tx, network_tx, metrics.links),
@@ -240,6 +242,7 @@ async fn run_vip_manager(
         events_rx,
         needs_sync: false,
         host: HostAddresses::new(inherited),
+        address_order,
         installed_state: InstalledState::default(),
         takeover_timer,
         routed_vips: RoutedVips::new(inputs.routed_vips_rx),
@@ -288,6 +291,7 @@ const MAX_REPORTS: usize = 8;
 ///   addresses (kernel) --------+    remove:  remove addresses
 ///   tables (nftables thread) --+    add:     add addresses whose tables are there or late; announce each at once
 ///                                   publish: report what is installed
+///                                   order:   move IPv4 addresses behind those of the host
 /// ```
 ///
 /// Runs on a thread of its own: the kernel may take a third of a second to add a thousand IPv6 addresses, and neither
@@ -323,6 +327,7 @@ pub(crate) struct VipManager {
     /// Events or tables were taken over after the last comparison with the kernel.
     needs_sync: bool,
     host: HostAddresses,
+    address_order: AddressOrder,
     installed_state: InstalledState,
     takeover_timer: TakeoverTimer,
     routed_vips: RoutedVips,
@@ -377,7 +382,7 @@ impl VipManager {
             }
             tokio::select! {
                 event = self.events_rx.recv() => match event {
-                    Some(event) => self.host.apply(event),
+                    Some(event) => self.apply_event(event),
                     None => return Ok(()),
                 },
                 changed = self.ownership_rx.changed() => if changed.is_err() { return Ok(()) },
@@ -404,10 +409,19 @@ impl VipManager {
         }
     }
 
+    fn apply_event(&mut self, event: NetworkEvent) {
+        self.address_order.observe(&event);
+        self.host.apply(event);
+    }
+
     /// Returns whether there were any.
     fn apply_queued_events(&mut self) -> bool {
-        let queued = std::iter::from_fn(|| self.events_rx.try_recv().ok());
-        queued.map(|event| self.host.apply(event)).count() > 0
+        let mut has_applied = false;
+        while let Ok(event) = self.events_rx.try_recv() {
+            self.apply_event(event);
+            has_applied = true;
+        }
+        has_applied
     }
 
     /// Takes the latest report of the nftables thread.
@@ -533,6 +547,57 @@ impl VipManager {
         self.config.heartbeat.beat();
         self.add_vips(&ownership).await;
         self.publish(&ownership, self.are_more_to_add());
+        self.restore_address_order(&ownership).await;
+    }
+
+    /// Moves the VIPs that are ahead of an address of the host behind it. They stay installed all the
+    /// time, so they are not announced again.
+    async fn restore_address_order(&mut self, ownership: &OwnershipByInterface) {
+        let has_vips_ahead = timeout(NETLINK_TIMEOUT, self.address_order.refresh()).await;
+        if self.shutting_down || has_vips_ahead != Ok(true) {
+            return;
+        }
+        // A move renews the lifetime, so what a previous process has left waits until it is owned.
+        let mut ahead = self.renewable(ownership);
+        ahead.retain(|address| self.address_order.is_ahead(address));
+        if ahead.is_empty() {
+            return;
+        }
+        self.address_order.keep_connections(&ahead).await;
+        let started_at = Instant::now();
+        for (lifetime, batch) in self.batches_by_lifetime(ahead) {
+            // Thousands take seconds. Takeovers and renewals come first; the next round goes on.
+            if !self.may_renew() || started_at.elapsed() >= ROUND_INTERVAL / 2 {
+                return;
+            }
+            let now = self.config.election_heartbeat.now();
+            let moved = self.addresses.move_to_end(&batch, lifetime.valid);
+            let Ok(errors) = timeout(NETLINK_TIMEOUT, moved).await else {
+                return tracing::warn!(
+                    "moving VIPs behind the address of the host timed out, retrying"
+                );
+            };
+            // One that has failed is missing now, and is added like any other.
+            self.log_errors(&errors);
+            for address in &batch {
+                self.address_order.forget(address);
+                self.lifetime_tracker.mark_renewed(address, now, lifetime);
+            }
+            tracing::info!(count = batch.len(), "moved VIPs behind the address of the host");
+            self.config.heartbeat.beat();
+        }
+    }
+
+    /// Returns our addresses that are owned or routed.
+    fn renewable(&self, ownership: &OwnershipByInterface) -> Vec<InterfaceAddress> {
+        let is_routed = |interface: &InterfaceName, vip| self.routed_vips.contains(interface, vip);
+        self.installed_state.renewable(ownership, is_routed, self.host.network())
+    }
+
+    /// Has to be checked for each batch: a late renewal would restore an address that has expired.
+    fn may_renew(&self) -> bool {
+        self.config.election_heartbeat.is_fresh()
+            && !self.ownership_rx.has_changed().unwrap_or(true)
     }
 
     fn count_expired(&mut self, missing: &[InterfaceAddress]) {
@@ -684,6 +749,7 @@ impl VipManager {
             Ok(errors) if errors.is_empty() => {
                 for address in removes {
                     self.host.mark_removed(address);
+                    self.address_order.forget(address);
                 }
             }
             Ok(errors) => self.log_errors(&errors),
@@ -753,6 +819,7 @@ impl VipManager {
                 self.waiting.remove(address);
                 self.lifetime_tracker.mark_renewed(address, now, lifetime);
                 self.host.mark_installed(address);
+                self.address_order.forget(address);
             }
         }
         Ok(())
@@ -799,6 +866,8 @@ impl VipManager {
         let unfenced = self.unfenced_interfaces();
         let ownership = Arc::clone(&self.ownership_rx.borrow());
         self.renew_lifetimes(&ownership).await;
+        self.address_order.start_round();
+        self.restore_address_order(&ownership).await;
         self.keep_former_vips_local().await;
         let in_layer2 = ownership.keys().filter(|name| self.fence_scope.has_interface(name));
         self.strict_arp_check.run(in_layer2, self.host.network());
@@ -807,20 +876,14 @@ impl VipManager {
 
     async fn renew_lifetimes(&mut self, ownership: &OwnershipByInterface) {
         if std::mem::take(&mut self.are_renewals_stale) {
-            let is_routed =
-                |interface: &InterfaceName, vip| self.routed_vips.contains(interface, vip);
-            let addresses =
-                self.installed_state.renewable(ownership, is_routed, self.host.network());
+            let addresses = self.renewable(ownership);
             let (mut tracker, now) = (std::mem::take(&mut self.lifetime_tracker), Instant::now());
             tracker.set_addresses(addresses, |address| self.lifetime(address, now));
             self.lifetime_tracker = tracker;
         }
         let due = self.lifetime_tracker.due_renewals(self.config.election_heartbeat.now());
         for (lifetime, batch) in self.batches_by_lifetime(due) {
-            // Checked for each batch: a late renewal would restore an address that has expired.
-            if !self.config.election_heartbeat.is_fresh()
-                || self.ownership_rx.has_changed().unwrap_or(true)
-            {
+            if !self.may_renew() {
                 self.is_round_interrupted = true;
                 return;
             }

@@ -1,6 +1,8 @@
 //! The thread that keeps what is owned, told how traffic is to be treated: ports are shut before an address is there and
 //! until it is gone, and connections are forgotten when it is taken.
 
+mod address_order;
+
 use crate::kernel::arp_replies::{OURS, PEER_MAC, Questions, VIPS, nft};
 use crate::kernel::fence::{ENDLESS, NONE, all};
 use announcer::fence::PreviousFences;

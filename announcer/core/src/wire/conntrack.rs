@@ -1,4 +1,4 @@
-//! Lists and deletes connection tracking entries of the kernel (ctnetlink, linux/netfilter/nfnetlink_conntrack.h):
+//! Lists, deletes and replaces connection tracking entries of the kernel (ctnetlink, linux/netfilter/nfnetlink_conntrack.h):
 //! encoder for requests, decoder for responses.
 //!
 //! An entry has two address tuples: that of the first packet, and that of replies to it. Without address translation,
@@ -10,7 +10,7 @@ use crate::wire::netlink::{
 };
 use crate::wire::nftables::TableFamily;
 use crate::wire::nftables::protocol_number;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddrV4};
 use std::ops::RangeInclusive;
 use types::address::Family;
 use types::hash::hash64;
@@ -24,8 +24,13 @@ const IPCTNL_MSG_CT_DELETE: u16 = 0x102;
 /// `enum ctattr_type`, as far as it is used here.
 const CTA_TUPLE_ORIG: u16 = 1;
 const CTA_TUPLE_REPLY: u16 = 2;
+const CTA_STATUS: u16 = 3;
 const CTA_PROTOINFO: u16 = 4;
+const CTA_NAT_SRC: u16 = 6;
+const CTA_TIMEOUT: u16 = 7;
+const CTA_MARK: u16 = 8;
 const CTA_ID: u16 = 12;
+const CTA_NAT_DST: u16 = 13;
 const CTA_ZONE: u16 = 18;
 /// Attributes in a tuple, in its addresses and in its protocol.
 const CTA_TUPLE_IP: u16 = 1;
@@ -42,6 +47,18 @@ const CTA_PROTO_ICMPV6_ID: u16 = 7;
 /// Attributes in `CTA_PROTOINFO`.
 const CTA_PROTOINFO_TCP: u16 = 1;
 const CTA_PROTOINFO_TCP_STATE: u16 = 1;
+const CTA_PROTOINFO_TCP_FLAGS_ORIGINAL: u16 = 4;
+const CTA_PROTOINFO_TCP_FLAGS_REPLY: u16 = 5;
+/// Attributes in `CTA_NAT_SRC` and `CTA_NAT_DST`, and in their `CTA_NAT_PROTO`.
+const CTA_NAT_V4_MINIP: u16 = 1;
+const CTA_NAT_PROTO: u16 = 3;
+const CTA_PROTONAT_PORT_MIN: u16 = 1;
+/// `IPS_SEEN_REPLY`, `IPS_ASSURED` and `IPS_CONFIRMED`. The kernel sets the other bits itself.
+const COPIED_STATUS: u32 = 0b1110;
+/// `IP_CT_TCP_FLAG_BE_LIBERAL`, as value and as mask.
+const ACCEPT_ANY_WINDOW: [u8; 2] = [0x08, 0x08];
+/// `NLM_F_CREATE` and `NLM_F_EXCL`.
+const CREATE_NEW: u16 = 0x600;
 /// States from `TCP_CONNTRACK_SYN_RECV` to `TCP_CONNTRACK_LAST_ACK`.
 const OPEN_TCP_STATES: RangeInclusive<u8> = 2..=6;
 /// `TCP_CONNTRACK_TIME_WAIT` and `TCP_CONNTRACK_CLOSE`.
@@ -63,8 +80,18 @@ pub struct ConntrackEntry {
     /// It is in another conntrack zone than the default one.
     pub has_zone: bool,
     family: u8,
+    state: EntryState,
     /// Attributes that identify the entry in a delete request.
     id_attributes: Attributes,
+}
+
+/// What the replacement of an entry takes over, beside its tuples.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+struct EntryState {
+    status: u32,
+    timeout: u32,
+    mark: u32,
+    tcp_state: Option<u8>,
 }
 
 impl ConntrackEntry {
@@ -79,6 +106,7 @@ impl ConntrackEntry {
             ports: endpoints.map(|endpoint| endpoint.port()),
             has_zone: false,
             family: 0,
+            state: EntryState::default(),
             id_attributes: Attributes::default(),
         }
     }
@@ -148,6 +176,70 @@ pub fn delete_requests(entries: &[ConntrackEntry], first: u32) -> Vec<u8> {
     octets
 }
 
+/// Encodes two requests: one deletes `entry`, one creates it again with the same translation of
+/// addresses and ports. The kernel responds to the second, which has `first + 1`, in any case.
+///
+/// Returns `None` unless it is an entry of IPv4 with ports, in the default zone.
+#[must_use]
+pub fn replace_requests(entry: &ConntrackEntry, first: u32) -> Option<Vec<u8>> {
+    if entry.has_zone || entry.service_port(0).is_none() {
+        return None;
+    }
+    let [IpAddr::V4(from), IpAddr::V4(to), IpAddr::V4(answer_from), IpAddr::V4(answer_to)] =
+        entry.addresses
+    else {
+        return None;
+    };
+    let [from_port, to_port, answer_from_port, answer_to_port] = entry.ports;
+    let (from, to) = (SocketAddrV4::new(from, from_port), SocketAddrV4::new(to, to_port));
+    let answer_from = SocketAddrV4::new(answer_from, answer_from_port);
+    let answer_to = SocketAddrV4::new(answer_to, answer_to_port);
+    let EntryState { status, timeout, mark, tcp_state } = entry.state;
+    // The kernel derives the real tuple of replies from the translations.
+    let mut attributes = Attributes::default()
+        .nested_bytes(CTA_TUPLE_ORIG, tuple(entry.protocol, from, to).as_bytes())
+        .nested_bytes(CTA_TUPLE_REPLY, tuple(entry.protocol, to, from).as_bytes())
+        .nested_bytes(CTA_NAT_SRC, translation(answer_to).as_bytes())
+        .nested_bytes(CTA_NAT_DST, translation(answer_from).as_bytes())
+        .bytes(CTA_STATUS, &(status & COPIED_STATUS).to_be_bytes())
+        .bytes(CTA_TIMEOUT, &timeout.to_be_bytes())
+        .bytes(CTA_MARK, &mark.to_be_bytes());
+    if let Some(tcp_state) = tcp_state {
+        // A dump does not have the windows of the connection.
+        let tcp = Attributes::default()
+            .bytes(CTA_PROTOINFO_TCP_STATE, &[tcp_state])
+            .bytes(CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, &ACCEPT_ANY_WINDOW)
+            .bytes(CTA_PROTOINFO_TCP_FLAGS_REPLY, &ACCEPT_ANY_WINDOW);
+        let info = Attributes::default().nested_bytes(CTA_PROTOINFO_TCP, tcp.as_bytes());
+        attributes = attributes.nested_bytes(CTA_PROTOINFO, info.as_bytes());
+    }
+    let (header, id) = (nfgenmsg(entry.family), entry.id_attributes.as_bytes());
+    let mut octets = encode_message(IPCTNL_MSG_CT_DELETE, NLM_F_REQUEST, first, &header, id);
+    let (flags, second) = (NLM_F_REQUEST | NLM_F_ACK | CREATE_NEW, first.wrapping_add(1));
+    octets.extend(encode_message(IPCTNL_MSG_CT_NEW, flags, second, &header, attributes.as_bytes()));
+    Some(octets)
+}
+
+fn tuple(protocol: u8, from: SocketAddrV4, to: SocketAddrV4) -> Attributes {
+    let addresses = Attributes::default()
+        .bytes(CTA_IP_V4_SRC, &from.ip().octets())
+        .bytes(CTA_IP_V4_DST, &to.ip().octets());
+    let ports = Attributes::default()
+        .bytes(CTA_PROTO_NUM, &[protocol])
+        .bytes(CTA_PROTO_SRC_PORT, &from.port().to_be_bytes())
+        .bytes(CTA_PROTO_DST_PORT, &to.port().to_be_bytes());
+    Attributes::default()
+        .nested_bytes(CTA_TUPLE_IP, addresses.as_bytes())
+        .nested_bytes(CTA_TUPLE_PROTO, ports.as_bytes())
+}
+
+fn translation(target: SocketAddrV4) -> Attributes {
+    let port = Attributes::default().bytes(CTA_PROTONAT_PORT_MIN, &target.port().to_be_bytes());
+    Attributes::default()
+        .bytes(CTA_NAT_V4_MINIP, &target.ip().octets())
+        .nested_bytes(CTA_NAT_PROTO, port.as_bytes())
+}
+
 /// Iterator over the messages of one datagram, each with the sequence number of its request; ends after the first
 /// malformed one.
 #[derive(Debug)]
@@ -193,7 +285,8 @@ fn parse_message(message: &RawMessage<'_>) -> Option<ConntrackMessage> {
 fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
     let family = *body.first()?;
     let (mut original, mut reply) = (None, None);
-    let mut tcp_state = None;
+    let mut state = EntryState::default();
+    let number = |value: &[u8]| value.try_into().map_or(0, u32::from_be_bytes);
     let mut has_zone = false;
     let mut id_attributes = Attributes::default();
     for attribute in AttributeIter::new(body.get(NFGENMSG_LENGTH..)?) {
@@ -205,9 +298,12 @@ fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
             }
             CTA_TUPLE_REPLY => reply = Some(value),
             CTA_PROTOINFO => {
-                let state = nested_attribute(value, &[CTA_PROTOINFO_TCP, CTA_PROTOINFO_TCP_STATE]);
-                tcp_state = state.and_then(<[u8]>::first);
+                let tcp = nested_attribute(value, &[CTA_PROTOINFO_TCP, CTA_PROTOINFO_TCP_STATE]);
+                state.tcp_state = tcp.and_then(<[u8]>::first).copied();
             }
+            CTA_STATUS => state.status = number(value),
+            CTA_TIMEOUT => state.timeout = number(value),
+            CTA_MARK => state.mark = number(value),
             // The ID prevents deleting a newer entry with the same addresses.
             CTA_ID => id_attributes = id_attributes.bytes(kind, value),
             // The kernel leaves it out for the default zone.
@@ -224,8 +320,8 @@ fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
     let protocol = nested_attribute(original, &[CTA_TUPLE_PROTO, CTA_PROTO_NUM]);
     Some(ConntrackEntry {
         addresses: [from, to, answer_from, answer_to],
-        is_open_tcp: tcp_state.is_some_and(|state| OPEN_TCP_STATES.contains(state)),
-        is_closed_tcp: tcp_state.is_some_and(|state| CLOSED_TCP_STATES.contains(state)),
+        is_open_tcp: state.tcp_state.is_some_and(|state| OPEN_TCP_STATES.contains(&state)),
+        is_closed_tcp: state.tcp_state.is_some_and(|state| CLOSED_TCP_STATES.contains(&state)),
         protocol: protocol.and_then(<[u8]>::first).copied().unwrap_or_default(),
         ports: [
             parse_port(original, &[CTA_PROTO_SRC_PORT, CTA_PROTO_ICMP_ID, CTA_PROTO_ICMPV6_ID]),
@@ -235,6 +331,7 @@ fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
         ],
         has_zone,
         family,
+        state,
         id_attributes,
     })
 }

@@ -40,6 +40,9 @@ fn address(index: u32, ip: &str, protocol: Option<u8>) -> KernelAddress {
         protocol,
         temporary: false,
         permanent: false,
+        scope: 0,
+        secondary: false,
+        copy: false,
     }
 }
 
@@ -406,4 +409,19 @@ async fn published_network_equals_sum_of_events() {
     let loopback = |network: &HostNetwork| network.interface(&name("lo")).cloned();
     assert_eq!(loopback(&published).map(|interface| interface.index), Some(1));
     assert_eq!(loopback(&published), loopback(&sent));
+}
+
+#[test]
+fn vip_with_a_copy_is_reported_as_removed_only_if_it_does_not_come_back() {
+    use NetlinkEvent::{AddressRemoved, AddressUpdated};
+    let mut state = kernel_state_of([interface_updated(link(2, "eth0"))]);
+    let vip = address(2, "192.0.2.7", Some(248));
+    let copy = KernelAddress { copy: true, ..vip };
+    state.apply(AddressUpdated(vip));
+    let moved =
+        [AddressUpdated(copy), AddressRemoved(vip), AddressUpdated(vip), AddressRemoved(copy)];
+    for event in moved.into_iter().chain([AddressUpdated(copy), AddressRemoved(vip)]) {
+        assert_eq!(state.apply(event), []);
+    }
+    assert!(matches!(state.apply(AddressRemoved(copy))[..], [NetworkEvent::AddressRemoved(_)]));
 }

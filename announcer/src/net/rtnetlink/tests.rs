@@ -146,6 +146,9 @@ fn address_is_decoded_with_mark_and_local_end() {
         protocol: Some(248),
         temporary: false,
         permanent: false,
+        scope: 0,
+        secondary: false,
+        copy: false,
     };
     assert_eq!(decode_only(&new_address()), Some(NetlinkEvent::AddressUpdated(expected)));
 }
