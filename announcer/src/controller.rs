@@ -40,7 +40,7 @@ use std::time::Duration;
 use tokio::sync::{broadcast, watch};
 use tokio::time::{MissedTickBehavior, interval};
 use types::address::{MacAddress, Vip};
-use types::kubernetes::{Role, ServiceKey};
+use types::kubernetes::{NodeName, Role, ServiceKey};
 use types::log_once::LogOnce;
 use types::state_machine::StateMachine;
 
@@ -54,6 +54,7 @@ const CONTROL_PLANE_SHUTDOWN_DELAY: Duration = Duration::from_secs(1);
 /// The driver of the planner.
 pub(crate) struct Controller {
     planner: Planner,
+    node: NodeName,
     clock: Clock,
     queues: Queues,
     network_rx: watch::Receiver<Arc<HostNetwork>>,
@@ -88,6 +89,7 @@ impl Controller {
         Self {
             planner: Planner::new(config.clone())
                 .with_first_route_delay(context.config.first_route_delay()),
+            node: config.node.clone(),
             clock,
             queues,
             network_rx: context.network.subscribe(),
@@ -250,6 +252,7 @@ impl Controller {
         }
         for node_error in self.node_errors.update(plan.node_errors) {
             tracing::error!(error = %node_error, "problem on this node");
+            self.warning_reporter.report_node_error(&self.node, &node_error);
         }
     }
 

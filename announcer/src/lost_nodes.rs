@@ -43,7 +43,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     }
     let (targets_tx, targets_rx) = watch::channel(Err(OffReason::NoService));
     daemon.add_plan_sink(move |_, state| {
-        send_if_changed(&targets_tx, ping_targets(&state.common.cluster, &config));
+        send_if_changed(&targets_tx, ping_targets(&state.common, &config));
     });
     let (reachability_tx, reachability_rx) = watch::channel(Reachability::default());
     let (off_tx, off_rx) = watch::channel(None);

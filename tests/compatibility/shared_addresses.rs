@@ -195,7 +195,7 @@ async fn add_later_service(facts: &mut Facts, segment: &BareSegment) -> Result<(
     let both = StatusConditions {
         shared: vec!["192.0.2.1".parse()?, "2001:db8::1".parse()?],
         dns_group: Some("web.example.org".to_owned()),
-        others: Vec::new(),
+        ..StatusConditions::default()
     };
     let encoded = both.to_json("2026-01-01T00:00:00Z");
     add_conditions(facts, "encoded", &encoded);

@@ -17,6 +17,7 @@ mod kept_connections;
 mod limits;
 mod long_running;
 mod lost_nodes;
+mod node_addresses;
 mod observability;
 mod pending;
 mod preferred_nodes;

@@ -37,7 +37,7 @@
 //! | `kubeProxy: healthy` | kube-proxy of this host: `healthy` or `failing` |
 //! | `controlPlaneAddresses: [192.0.2.40]` | the control-plane addresses, after DNS lookup |
 //! | `lookedUp: {web.example.com: [192.0.2.10]}` | answers to DNS lookups for Services; a text is an error |
-//! | `nodeAddresses: [192.0.2.1]` | the addresses of all Nodes |
+//! | `nodeAddresses: {n2: [192.0.2.1]}` | the addresses of all Nodes |
 //! | `apiServerAddresses: [192.0.2.1]` | the addresses of all API servers |
 //! | `clusterIps: {default/kubernetes: [10.96.0.1]}` | cluster IPs of Services of any type |
 //! | `heard: [n2]` | other nodes whose hellos arrive on `eth0` |
@@ -96,7 +96,7 @@
 //! | `routedToGateway: {eth1: [203.0.113.96/28]}` | addresses whose return traffic goes to the gateway of their pool |
 //! | `problems: [no default route]` | problems of this node |
 //!
-//! Fields of a status: `ingress`, `ports` and `ipMode` of its entries, `shared` (addresses that another Service had first), `node`, `epoch`, `portMappings` and `resourceVersion`; `null` is
+//! Fields of a status: `ingress`, `ports` and `ipMode` of its entries, `shared` (addresses that another Service had first), `usedByNodes`, `node`, `epoch`, `portMappings` and `resourceVersion`; `null` is
 //! a field that stays as it is. Fields of a peer: `port`, `localAS`, `peerAS`, `routerID`, `password`, `source`,
 //! `families`, `nextHops`, `holdSeconds`, `keepaliveSeconds`, `maxHops`, `bfd`, `role`, `gracefulNotification` and
 //! `attributes`. Fields of a warning: `reason`, `uid` and `mentions`, a part of its text; several reasons are separated by spaces.

@@ -31,6 +31,7 @@ pub mod state;
 mod status_limiter;
 mod traffic_rules;
 pub mod unannounced;
+mod vips_of_nodes;
 pub mod warning_schedule;
 pub mod write_causes;
 
@@ -53,6 +54,7 @@ use crate::model::interface::{InterfaceName, InterfaceVip};
 use crate::model::needs::{FailedCheck, assess};
 use crate::model::peer_vip::PeerVipState;
 use crate::model::problems::{NodeError, Warnings, add_warning};
+use crate::model::reserved_addresses::ReservedAddressEvent;
 use crate::model::state::cluster::ClusterEvent;
 use crate::model::state::ownership::WantedProbes;
 use crate::model::tenants::TenantRules;
@@ -67,6 +69,7 @@ use crate::planner::route_withdrawal::{RouteDrain, StaleRouteHold};
 use crate::planner::service_plan::ServicePlan;
 use crate::planner::state::{Event, PlannerState};
 use crate::planner::status_limiter::{RemovalLimiter, RewriteLimiter, StatusLimiter};
+use crate::planner::vips_of_nodes::AwaitedNodes;
 use crate::pool_networks::plan::NetworkPlan;
 use crate::port_mapping::plan::PlannedMappings;
 use crate::restart_check::planning::RestartChecks;
@@ -106,6 +109,7 @@ pub struct Planner {
     removal_limiter: RemovalLimiter,
     kept_vips: KeptVips,
     replaced: ReplacedServices,
+    awaited_nodes: AwaitedNodes,
 }
 
 impl Planner {
@@ -126,6 +130,7 @@ impl Planner {
             removal_limiter: RemovalLimiter::default(),
             kept_vips: KeptVips::default(),
             replaced: ReplacedServices::default(),
+            awaited_nodes: AwaitedNodes::default(),
         }
     }
 
@@ -163,6 +168,11 @@ impl Planner {
         self.dns_names().all.iter().all(|name| self.state.features.names.is_looked_up(name))
     }
 
+    fn apply_awaited_nodes(&mut self, now: Time) {
+        let awaited = ReservedAddressEvent::NodesAwaited(self.awaited_nodes.all());
+        self.handle_input(now, Event::Cluster(ClusterEvent::Reserved(awaited)));
+    }
+
     /// Keeps the BGP identifier that was used first: it must not change once it was sent (RFC 4271 section 4.2), even if
     /// the address that it was taken from goes.
     fn pin_router_id(&mut self, plan: &Plan) {
@@ -184,6 +194,12 @@ impl StateMachine for Planner {
     fn handle_input(&mut self, now: Time, mut event: Event) -> Vec<Plan> {
         if let Event::Cluster(event) = &mut event {
             self.replaced.restore_address(event, &self.state.common.cluster, now);
+        }
+        if let Event::Cluster(ClusterEvent::Reserved(reserved)) = &event
+            && let ReservedAddressEvent::NodeAddressesChanged(new) = reserved
+            && self.awaited_nodes.observe(new, &self.state.common.cluster, now)
+        {
+            self.apply_awaited_nodes(now);
         }
         let delay = match &event {
             // The watch delivers the written Service, which leads to a plan.
@@ -216,6 +232,9 @@ impl StateMachine for Planner {
         }
         for service in self.replaced.take_expired(now) {
             self.handle_input(now, Event::Cluster(ClusterEvent::ServiceUpdated(service)));
+        }
+        if self.awaited_nodes.expire(now) {
+            self.apply_awaited_nodes(now);
         }
         self.plan_due_at = None;
         let mut plan = next_plan(&mut self.service_plan, &self.state, &self.config);
@@ -262,6 +281,7 @@ impl StateMachine for Planner {
             self.removal_limiter.next_timeout(),
             self.kept_vips.next_timeout(),
             self.replaced.next_timeout(),
+            self.awaited_nodes.next_timeout(),
         ];
         timeouts.into_iter().flatten().min()
     }
@@ -438,6 +458,7 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
         {
             plan.node_errors.insert(NodeError::TenantPoolsMissing(key.clone()));
         }
+        plan.node_errors.extend(vips_of_nodes::node_errors(state, config));
         service_plan.update(all, config);
         vip_groups = service_plan.groups.to_planned_groups(state, config);
         plan.traffic_rules = Arc::clone(&service_plan.traffic_rules);

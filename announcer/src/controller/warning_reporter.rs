@@ -1,13 +1,13 @@
-//! Reports the warnings of Services, in the log and as Events.
+//! Reports the warnings of Services, in the log and as Events, and those of this Node as Events.
 
-use announcer_core::model::problems::Warnings;
+use announcer_core::model::problems::{NodeError, Warnings};
 use announcer_core::planner::warning_schedule::{DueWarning, WarningSchedule};
 use shared::events::timeout_event;
 use shared::events::{EventDeduplicator, EventRecorder, EventRequest, Severity, Subject};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use types::kubernetes::ServiceKey;
+use types::kubernetes::{NodeName, ServiceKey};
 use types::state_machine::Time;
 
 /// Pause while many Events wait to be written.
@@ -64,6 +64,17 @@ impl WarningReporter {
     pub(super) fn report_timeout(&mut self, service: ServiceKey, uid: String) {
         let event = timeout_event(&service, uid);
         self.report_once(service, event);
+    }
+
+    /// Reports a new problem of `node` as an Event, if the settings of the node cause it.
+    pub(super) fn report_node_error(&self, node: &NodeName, error: &NodeError) {
+        let NodeError::VipIsNodeAddress(vip) = error else { return };
+        self.recorder.record(EventRequest {
+            subject: Subject::Node { name: node.clone(), topic: vip.to_string() },
+            severity: Severity::Warning,
+            reason: "VIPUsedAsNodeAddress".to_owned(),
+            message: error.to_string(),
+        });
     }
 
     fn report_once(&mut self, service: ServiceKey, event: EventRequest) {

@@ -2,6 +2,7 @@
 //! Manifests of kube-vip before 0.8, and its Helm chart, have no `vip_nodename`.
 
 use crate::config::DaemonConfig;
+use crate::net::link_monitor::list_vips;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;
 use kube::{Api, Client};
@@ -25,7 +26,11 @@ pub async fn correct_node_name(client: &Client, daemon_config: &mut DaemonConfig
     if !daemon_config.planner.services || daemon_config.has_node_name {
         return;
     }
-    let (host_name, addresses) = (daemon_config.planner.node.clone(), host_addresses());
+    let (host_name, mut addresses) = (daemon_config.planner.node.clone(), host_addresses());
+    // Another Node may still list a VIP that has moved here.
+    if let Ok(Ok(vips)) = timeout(LOOKUP_TIMEOUT, list_vips()).await {
+        addresses.retain(|ip| !vips.contains(ip));
+    }
     let lookup = timeout(LOOKUP_TIMEOUT, find_by_address(client, &host_name, &addresses)).await;
     if let Ok(Ok(Some(name))) = lookup {
         tracing::info!(

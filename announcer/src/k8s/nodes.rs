@@ -213,11 +213,7 @@ pub(super) struct AddressesByNode(pub(super) BTreeMap<String, NodeAddresses>);
 
 impl AddressesByNode {
     pub(super) fn all(&self) -> NodeAddresses {
-        let mut all = NodeAddresses::new();
-        for (ip, kind) in self.0.values().flatten() {
-            all.entry(*ip).and_modify(|known| *known = (*known).min(*kind)).or_insert(*kind);
-        }
-        all
+        self.0.values().flatten().map(|(listed, kind)| (listed.clone(), *kind)).collect()
     }
 }
 
@@ -225,8 +221,9 @@ pub(super) fn node_addresses(node: &NodeObject) -> NodeAddresses {
     let all = node.addresses("InternalIP").chain(node.addresses("ExternalIP"));
     let mut families = BTreeSet::new();
     let primary = node.addresses("InternalIP").filter(|ip| families.insert(ip.is_ipv4()));
-    all.map(|ip| (ip, NodeAddressKind::Additional))
-        .chain(primary.map(|ip| (ip, NodeAddressKind::Primary)))
+    let name = NodeName(node.metadata.name.clone().unwrap_or_default());
+    all.map(|ip| ((ip, name.clone()), NodeAddressKind::Additional))
+        .chain(primary.map(|ip| ((ip, name.clone()), NodeAddressKind::Primary)))
         .collect()
 }
 
@@ -329,7 +326,7 @@ mod tests {
             ("2001:db8::1", primary),
             ("198.51.100.1", additional),
         ];
-        let expected = expected.map(|(ip, kind)| (ip.parse().unwrap(), kind)).into();
+        let expected = expected.map(|(ip, kind)| ((ip.parse().unwrap(), name("n2")), kind)).into();
         assert_eq!(
             events_rx.recv().await,
             Some(Event::Cluster(ClusterEvent::Reserved(

@@ -35,7 +35,10 @@ impl VersionedPatch for StatusPatch {
         }
         // The conditions of other programs are only copied, and may change with each of their writes.
         if let Some(conditions) = &self.0.conditions {
-            fields.insert("conditions", (&conditions.shared, &conditions.dns_group));
+            fields.insert(
+                "conditions",
+                (&conditions.shared, &conditions.dns_group, &conditions.used_by_nodes),
+            );
         }
         // With the epoch, a node that gets an address back does not repeat its earlier write.
         if let Some(host) = &self.0.vip_host {

@@ -33,7 +33,8 @@ impl IpamState {
         addresses: &[Vip],
     ) -> Option<Refusal> {
         addresses.iter().find_map(|vip| {
-            if let Some(reserver) = self.in_use.reserver(*vip) {
+            let mut reservers = self.in_use.reservers(*vip);
+            if let Some(reserver) = reservers.find(|it| !is_only_listed_by(it, requester, *vip)) {
                 return Some(reserved_refusal(*vip, reserver));
             }
             let others = self.in_use.holders(*vip).filter(|key| **key != requester.service.key);
@@ -128,6 +129,27 @@ fn port_overlaps(one: &Service, other: &Service, is_isolated: bool) -> Vec<PortO
     let others: BTreeSet<_> = other.ports.iter().collect();
     let both = one.ports.iter().filter(|port| others.contains(port));
     both.map(|port| PortOverlap::Port(*port)).collect()
+}
+
+/// Returns whether `reserver` has `vip` only because a kubelet has found it on its host.
+///
+/// The announcers decide that: they remove a real address of a node from the status, which tenants
+/// cannot write. The Service is refused from then on.
+fn is_only_listed_by(reserver: &Reserver, record: &ServiceRecord, vip: Vip) -> bool {
+    let service = &record.service;
+    if !service.has_in_status(vip) {
+        return false;
+    }
+    let mut nodes = service.used_by_nodes().iter().filter(|(_, used)| *used == vip);
+    match reserver {
+        // Another load balancer, such as that of k3s, writes real addresses of nodes into the status.
+        Reserver::Node(name) => {
+            record.owned.contains(&vip) || nodes.any(|(node, _)| node.0 == *name)
+        }
+        // An API server may advertise whichever address its kubelet has chosen.
+        Reserver::ApiServers(_) => record.owned.contains(&vip) || nodes.next().is_some(),
+        Reserver::ControlPlaneEndpoint | Reserver::ControlPlaneVip => false,
+    }
 }
 
 fn reserved_refusal(vip: Vip, reserver: &Reserver) -> Refusal {

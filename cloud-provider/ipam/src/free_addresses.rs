@@ -355,7 +355,12 @@ impl AddressUsage {
 
     /// Returns the node or the part of the control plane that `vip` belongs to; the first if there are several.
     pub(crate) fn reserver(&self, vip: Vip) -> Option<&Reserver> {
-        self.reservers.get(&vip)?.iter().next()
+        self.reservers(vip).next()
+    }
+
+    /// Returns all nodes and parts of the control plane that have `vip`.
+    pub(crate) fn reservers(&self, vip: Vip) -> impl Iterator<Item = &Reserver> {
+        self.reservers.get(&vip).into_iter().flatten()
     }
 
     /// Returns the addresses held by Services from `first` to `last`, both included, in order.

@@ -292,6 +292,15 @@ impl Service {
         self.conditions.as_ref()?.dns_group.as_ref()
     }
 
+    /// Returns the Nodes of which its status says that they have taken one of its VIPs for their own.
+    #[must_use]
+    pub fn used_by_nodes(&self) -> &[(NodeName, Vip)] {
+        match &self.conditions {
+            Some(conditions) => &conditions.used_by_nodes,
+            None => &[],
+        }
+    }
+
     /// Returns whether its status says that it has `vip`, and had it before any other Service.
     #[must_use]
     pub fn is_first_holder_of(&self, vip: Vip) -> bool {

@@ -1,7 +1,9 @@
-//! The conditions in the status of a Service that say who had an address or the group of a DNS name first. All nodes have to
-//! agree on that, also after a restart. They are not annotations, because users can edit those.
+//! The conditions in the status of a Service. They say who had an address or the group of a DNS name
+//! first, and which Nodes have taken its address for their own. All nodes have to agree on that,
+//! also after a restart. They are not annotations, because users can edit those.
 
 use crate::address::Vip;
+use crate::kubernetes::NodeName;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -9,6 +11,8 @@ use serde_json::{Value, json};
 pub const SHARED_ADDRESS: &str = "kube-vip.io/SharedAddress";
 /// Its message ends with `: ` and the DNS name whose group the Service has.
 pub const DNS_GROUP: &str = "kube-vip.io/DNSGroup";
+/// Its message ends with `: ` and pairs `NODE=ADDRESS`, separated by commas.
+pub const USED_AS_NODE_ADDRESS: &str = "kube-vip.io/UsedAsNodeAddress";
 
 /// `status.conditions` of a Service.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -17,6 +21,9 @@ pub struct StatusConditions {
     pub shared: Vec<Vip>,
     /// DNS name whose group it has. Other namespaces may get other addresses of that name.
     pub dns_group: Option<String>,
+    /// Nodes that have reported one of its addresses as their own, although it was only a VIP there.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub used_by_nodes: Vec<(NodeName, Vip)>,
     /// Conditions of other programs, kept because a patch replaces the whole list.
     pub others: Vec<Value>,
 }
@@ -34,7 +41,10 @@ impl StatusConditions {
         let shared =
             take(SHARED_ADDRESS).unwrap_or_default().split(',').flat_map(str::parse).collect();
         let dns_group = take(DNS_GROUP);
-        Some(Self { shared, dns_group, others }).filter(|conditions| *conditions != Self::default())
+        let pairs = take(USED_AS_NODE_ADDRESS).unwrap_or_default();
+        let used_by_nodes = pairs.split(',').filter_map(parse_node_and_address).collect();
+        let conditions = Self { shared, dns_group, used_by_nodes, others };
+        (conditions != Self::default()).then_some(conditions)
     }
 
     /// Returns the list; `now` is in the format of RFC 3339.
@@ -49,8 +59,23 @@ impl StatusConditions {
         let dns_group = self.dns_group.as_ref().map(|name| {
             condition(DNS_GROUP, "First", format!("its VIP group is named after: {name}"))
         });
-        self.others.iter().cloned().chain(shared).chain(dns_group).collect()
+        let pairs: Vec<String> =
+            self.used_by_nodes.iter().map(|(node, vip)| format!("{node}={vip}")).collect();
+        let used_by_nodes = (!pairs.is_empty()).then(|| {
+            let text = "the Service keeps an address that these Nodes have reported as their own";
+            condition(
+                USED_AS_NODE_ADDRESS,
+                "ChosenByKubelet",
+                format!("{text}: {}", pairs.join(",")),
+            )
+        });
+        self.others.iter().cloned().chain(shared).chain(dns_group).chain(used_by_nodes).collect()
     }
+}
+
+fn parse_node_and_address(pair: &str) -> Option<(NodeName, Vip)> {
+    let (node, address) = pair.split_once('=')?;
+    Some((NodeName(node.to_owned()), address.parse().ok()?))
 }
 
 #[cfg(test)]
@@ -63,6 +88,9 @@ mod tests {
         let conditions = StatusConditions {
             shared,
             dns_group: Some("a.example".to_owned()),
+            used_by_nodes: ["n1=192.0.2.1", "n2.example=2001:db8::1"]
+                .map(|pair| parse_node_and_address(pair).unwrap())
+                .into(),
             others: vec![json!({"type": "Other"})],
         };
         let written = conditions.to_json("2026-01-01T00:00:00Z");

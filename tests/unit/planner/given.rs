@@ -57,7 +57,7 @@ enum Fact {
     KubeProxy(KubeProxy),
     ControlPlaneAddresses(BTreeSet<Vip>),
     LookedUp(BTreeMap<String, Answer>),
-    NodeAddresses(BTreeSet<IpAddr>),
+    NodeAddresses(BTreeMap<NodeName, Vec<IpAddr>>),
     ApiServerAddresses(BTreeSet<IpAddr>),
     ClusterIps(BTreeMap<String, Box<[IpAddr]>>),
     Heard(BTreeSet<NodeName>),
@@ -332,11 +332,7 @@ impl<'a> Given<'a> {
             Fact::ControlPlaneAddresses(vips) => Event::ControlPlaneAddressesResolved(vips),
             Fact::Leased(answers) => super::dhcp::event(answers),
             Fact::LookedUp(answers) => self.looked_up(answers),
-            Fact::NodeAddresses(addresses) => {
-                Event::Cluster(ClusterEvent::Reserved(ReservedAddressEvent::NodeAddressesChanged(
-                    addresses.into_iter().map(|ip| (ip, NodeAddressKind::Primary)).collect(),
-                )))
-            }
+            Fact::NodeAddresses(by_node) => node_addresses(by_node),
             Fact::ApiServerAddresses(addresses) => Event::Cluster(ClusterEvent::Reserved(
                 ReservedAddressEvent::ApiServerAddressesChanged(addresses),
             )),
@@ -534,4 +530,12 @@ fn heard_on_eth0(nodes: BTreeSet<NodeName>) -> Event {
     let eth0 = BTreeSet::from([InterfaceName("eth0".to_owned())]);
     let heard = nodes.into_iter().map(|node| (node, eth0.clone())).collect();
     Event::Cluster(ClusterEvent::HeardNodesChanged(heard))
+}
+
+fn node_addresses(by_node: BTreeMap<NodeName, Vec<IpAddr>>) -> Event {
+    let mut all = BTreeMap::new();
+    for (node, ips) in by_node {
+        all.extend(ips.into_iter().map(|ip| ((ip, node.clone()), NodeAddressKind::Primary)));
+    }
+    Event::Cluster(ClusterEvent::Reserved(ReservedAddressEvent::NodeAddressesChanged(all)))
 }

@@ -284,6 +284,9 @@ fn status(write: &StatusUpdate) -> Value {
         "ports": common(|entry| json!(entry.ports.iter().map(port).collect::<Vec<_>>())),
         "ipMode": common(|entry| json!(if entry.is_vip { "VIP" } else { "Proxy" })),
         "shared": conditions.as_ref().map(|conditions| texts(&conditions.shared)),
+        "usedByNodes": conditions.as_ref().map(|conditions| {
+            Vec::from_iter(conditions.used_by_nodes.iter().map(|(node, vip)| format!("{node}={vip}")))
+        }),
         "dhcp": dhcp,
         "node": host.as_ref().map(|host| &host.node.0),
         "epoch": host.as_ref().map(|host| host.epoch.0),
@@ -317,6 +320,7 @@ fn problem(error: &NodeError) -> String {
         NodeError::InterfaceDown(link) => format!("interface {link} is down"),
         NodeError::LabelTooLong(service) => format!("label for Service {service} is too long"),
         NodeError::NodeUnknown(name) => format!("no Node {name}"),
+        NodeError::VipIsNodeAddress(vip) => format!("the kubelet has taken the VIP {vip}"),
         NodeError::NoControlPlaneAddress(_) => "no control-plane address".to_owned(),
         NodeError::ControlPlaneAddressIsLocal(vip) => {
             format!("control-plane address {vip} belongs to this host")

@@ -241,7 +241,7 @@ fn host_addresses(
         local.partition(|address| address.may_be_vip());
     let local =
         local.into_iter().filter(|address| !address.is_host_prefix() || !is_left(address.ip));
-    let nodes = state.cluster.nodes().flat_map(|node| node.addresses.iter().copied());
+    let nodes = state.cluster.nodes().flat_map(|node| state.addresses_of(node));
     let hosts = nodes.chain(gateways).chain(local.map(|address| address.ip)).collect();
     (hosts, of_instances.into_iter().flat_map(|address| Vip::new(address.ip)).collect())
 }

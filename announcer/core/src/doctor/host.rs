@@ -2,7 +2,7 @@
 
 use super::{Facts, Finding, announced_vips};
 use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
-use crate::model::problems::NodeError;
+use crate::model::problems::{NODE_ADDRESS_REMEDY, NodeError};
 use crate::model::state::State;
 use crate::planner::Plan;
 use ipnet::IpNet;
@@ -24,9 +24,10 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
     });
     let mut findings: Vec<_> = warnings.collect();
     findings.extend(check_capabilities(facts, plan));
-    // An unknown Node is a finding about the cluster.
-    let errors =
-        plan.node_errors.iter().filter(|error| !matches!(error, NodeError::NodeUnknown(_)));
+    // These have findings of their own.
+    let errors = plan.node_errors.iter().filter(|error| {
+        !matches!(error, NodeError::NodeUnknown(_) | NodeError::VipIsNodeAddress(_))
+    });
     findings.extend(errors.map(node_error_finding));
     let state = &facts.planner.state().common;
     for (interface, vips) in announced_vips(plan) {
@@ -100,6 +101,7 @@ fn node_error_finding(error: &NodeError) -> Finding {
         }
         NodeError::LabelTooLong(_) => "shorten the name of the Service".to_owned(),
         NodeError::NodeUnknown(_) => "set vip_nodename".to_owned(),
+        NodeError::VipIsNodeAddress(_) => NODE_ADDRESS_REMEDY.to_owned(),
         NodeError::NoControlPlaneAddress(_) => {
             "correct the setting \"address\", or the resolver of this host".to_owned()
         }

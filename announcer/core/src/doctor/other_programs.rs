@@ -3,7 +3,9 @@
 use super::{Facts, Finding, announced_vips};
 use crate::dhcp::services::spare_macvlan;
 use crate::model::interface::InterfaceName;
+use crate::model::problems::NODE_ADDRESS_REMEDY;
 use crate::planner::Plan;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use types::text::short_list;
 
@@ -49,19 +51,23 @@ fn has_interface(facts: &Facts, name: &str) -> bool {
     facts.planner.state().common.network.interface(&InterfaceName(name.to_owned())).is_some()
 }
 
-/// The kernel lists a new IPv6 address first, and several programs take the first one for that of the node.
+/// The kernel lists a new IPv6 address first, and several programs take the first one for that of the
+/// node. Talos takes the lowest.
 fn check_vips_as_node_address(facts: &Facts) -> Vec<Finding> {
     let state = &facts.planner.state().common;
     let control_plane = state.control_plane.iter().flatten().copied();
     let vips = facts.planner.state().services_by_vip().into_keys().chain(control_plane);
-    let taken =
-        vips.filter_map(|vip| Some((vip, facts.api.as_ref()?.node_addresses.get(&vip.ip())?)));
+    let mut vips: BTreeSet<IpAddr> = vips.map(|vip| vip.ip()).collect();
+    vips.extend(state.cluster.addresses.control_plane());
+    let listed = facts.api.iter().flat_map(|api| &api.node_addresses);
+    // A Service that asks for the real address of the node is refused; the node is not at fault.
+    let taken = listed.filter(|(ip, _)| vips.contains(ip) && !state.network.has_own_address(**ip));
     let findings = taken.map(|(vip, field)| {
         Finding::fails(
             "nodeAddress",
             format!("Node {} has the VIP {vip} as its own address, in {field}", facts.config.node),
             "traffic for this node and its pods goes to whichever node has the VIP",
-            "give the kubelet --node-ip, and let the CNI plugin use that address (Calico: kubernetes-internal-ip)",
+            format!("{NODE_ADDRESS_REMEDY}. Let the CNI plugin use that address (Calico: kubernetes-internal-ip)"),
         )
     });
     findings.collect()

@@ -79,8 +79,9 @@ fn plan_service(
         eligible.vips().filter(|vip| service.has_in_status(*vip)).filter(has_ring).collect();
     let ports = service.ports.iter().filter(|port| port.protocol != Protocol::Sctp);
     // kube-proxy listens on the addresses of the Node in mode nftables, and on all in the others.
-    let own = state.cluster.node(&config.node).into_iter().flat_map(|node| &node.addresses);
-    let listeners = own.copied().chain([Ipv4Addr::LOCALHOST.into()]);
+    let own =
+        state.cluster.node(&config.node).into_iter().flat_map(|node| state.addresses_of(node));
+    let listeners = own.chain([Ipv4Addr::LOCALHOST.into()]);
     let is_local = service.traffic_policy == TrafficPolicy::Local;
     let port = service.options.dsr.health_check_port.filter(|_| is_local);
     let recorded_owner = service.options.vip_host.clone().map(NodeName);

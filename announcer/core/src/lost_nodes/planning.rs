@@ -4,6 +4,7 @@ use crate::lost_nodes::detector::Targets;
 use crate::lost_nodes::report::OffReason;
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
+use crate::model::state::State;
 use crate::model::state::cluster::Cluster;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,7 +57,8 @@ pub struct PortRule {
 ///
 /// # Errors
 /// Why none is pinged.
-pub fn ping_targets(cluster: &Cluster, config: &Config) -> Result<Targets, OffReason> {
+pub fn ping_targets(state: &State, config: &Config) -> Result<Targets, OffReason> {
+    let cluster = &state.cluster;
     if !config.avoid_lost_nodes {
         return Err(OffReason::Setting);
     }
@@ -68,8 +70,8 @@ pub fn ping_targets(cluster: &Cluster, config: &Config) -> Result<Targets, OffRe
     }
     let mut targets = Targets::new();
     for node in cluster.nodes().filter(|node| node.name != config.node) {
-        if let Some(ip) = node.addresses.first() {
-            targets.push((node.name.clone(), *ip));
+        if let Some(ip) = state.addresses_of(node).next() {
+            targets.push((node.name.clone(), ip));
         }
     }
     if targets.is_empty() {

@@ -5,6 +5,7 @@ use crate::lost_nodes::planning::{AffectedServices, PortRules, ping_targets};
 use crate::lost_nodes::report::OffReason;
 use crate::lost_nodes::table::install_batches;
 use crate::model::config::Config;
+use crate::model::state::State;
 use crate::model::state::cluster::{Cluster, ClusterEvent};
 use crate::planner::Planner;
 use crate::planner::state::Event;
@@ -183,18 +184,42 @@ fn pings_need_a_service_and_begin_with_the_next_node() {
         })
     };
     let config = Config::new(name(2));
-    let mut cluster = Cluster::default();
+    let mut state = State::default();
     for number in 1..=3 {
-        cluster.apply(node(number));
+        state.cluster.apply(node(number));
     }
-    assert_eq!(ping_targets(&cluster, &config), Err(OffReason::NoService));
-    cluster.apply(ClusterEvent::ServiceUpdated(web()));
-    let targets = ping_targets(&cluster, &config).unwrap();
+    assert_eq!(ping_targets(&state, &config), Err(OffReason::NoService));
+    state.cluster.apply(ClusterEvent::ServiceUpdated(web()));
+    let targets = ping_targets(&state, &config).unwrap();
     assert!(targets.into_iter().map(|(node, _)| node).eq([name(3), name(1)]));
     let off = Config { avoid_lost_nodes: false, ..config.clone() };
-    assert_eq!(ping_targets(&cluster, &off), Err(OffReason::Setting));
+    assert_eq!(ping_targets(&state, &off), Err(OffReason::Setting));
     for number in 4..=101 {
-        cluster.apply(node(number));
+        state.cluster.apply(node(number));
     }
-    assert_eq!(ping_targets(&cluster, &config), Err(OffReason::ClusterSize));
+    assert_eq!(ping_targets(&state, &config), Err(OffReason::ClusterSize));
+}
+
+#[test]
+fn node_is_not_pinged_at_a_vip() {
+    let ips =
+        |texts: &[&str]| Vec::from_iter(texts.iter().map(|text| text.parse::<IpAddr>().unwrap()));
+    let service = web();
+    let of_service = service.ingress[0].ip.to_string();
+    let mut state = State::default();
+    state.control_plane = Some(["192.0.2.40".parse().unwrap()].into());
+    state.cluster.apply(ClusterEvent::ServiceUpdated(service));
+    for (name, addresses) in
+        [("n2", ips(&[&of_service, "2001:db8::2"])), ("n3", ips(&["192.0.2.40"]))]
+    {
+        state.cluster.apply(ClusterEvent::NodeUpdated(Node {
+            name: NodeName(name.to_owned()),
+            health: NodeHealth::HEALTHY,
+            service_labels: BTreeMap::new(),
+            labels: Labels::default(),
+            addresses,
+        }));
+    }
+    let targets = ping_targets(&state, &Config::new(NodeName("n1".to_owned()))).unwrap();
+    assert_eq!(Vec::from_iter(targets.into_iter().map(|(_, ip)| ip)), ips(&["2001:db8::2"]));
 }

@@ -232,6 +232,13 @@ impl HostNetwork {
         })
     }
 
+    /// Returns whether `ip` is an address of this host that is no VIP, or was one until just now.
+    #[must_use]
+    pub fn has_own_address(&self, ip: IpAddr) -> bool {
+        let mut addresses = self.other_addresses.iter().chain(self.missing_addresses());
+        addresses.any(|address| address.ip == ip && !address.may_be_vip())
+    }
+
     /// Returns the first IPv4 address that is missing on `interface`.
     #[must_use]
     pub fn missing_ipv4(&self, interface: &InterfaceName) -> Option<Ipv4Addr> {

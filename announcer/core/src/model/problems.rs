@@ -307,6 +307,8 @@ pub enum NodeError {
     LabelTooLong(String),
     /// The cluster has Nodes, but none of this name.
     NodeUnknown(NodeName),
+    /// The kubelet has taken this VIP for the address of this Node.
+    VipIsNodeAddress(Vip),
     /// No DNS name of the control plane resolves; with the names.
     NoControlPlaneAddress(String),
     /// The control-plane address is a regular address of this host.
@@ -333,6 +335,10 @@ pub enum NodeError {
     CloudAssignmentFailed(Vip, String),
 }
 
+/// The settings that keep a kubelet from taking a VIP for the address of its Node.
+pub(crate) const NODE_ADDRESS_REMEDY: &str =
+    "give the kubelet --node-ip; on Talos, exclude the VIPs in machine.kubelet.nodeIP.validSubnets";
+
 impl NodeError {
     /// Returns `true` if the problem keeps this node from announcing what it should; it is not ready then.
     #[must_use]
@@ -353,6 +359,7 @@ impl NodeError {
             | Self::TenantPoolsMissing(_)
             | Self::LabelTooLong(_)
             | Self::NodeUnknown(_)
+            | Self::VipIsNodeAddress(_)
             | Self::CloudAssignmentFailed(..)
             | Self::VipOfOtherInterface { .. }
             | Self::NoElectionInterface(_) => false,
@@ -382,6 +389,11 @@ impl fmt::Display for NodeError {
                  \"interface\", or leave this node out of its \"nodes\""
             ),
             Self::RequestedInterfaceUnusable(error) => error.fmt(f),
+            Self::VipIsNodeAddress(vip) => write!(
+                f,
+                "the kubelet has taken the VIP {vip} for the address of this Node, so traffic for the node goes to \
+                 whichever node has the VIP: {NODE_ADDRESS_REMEDY}"
+            ),
             Self::TenantPoolsMissing(key) => write!(
                 f,
                 "tenant_isolation does not limit addresses, because the ConfigMap {key} with the pools does not exist: \

@@ -4,7 +4,7 @@ use crate::model::affected::{Affected, changed_keys};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use types::address::Vip;
-use types::kubernetes::{Service, ServiceKey};
+use types::kubernetes::{NodeName, Service, ServiceKey};
 
 /// Place of an address in the status of a Node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,14 +15,20 @@ pub enum NodeAddressKind {
     Additional,
 }
 
+/// An address, and a Node that lists it. Several Nodes may list the same VIP.
+pub type NodeAddress = (IpAddr, NodeName);
+
 /// Addresses of all Nodes.
-pub type NodeAddresses = BTreeMap<IpAddr, NodeAddressKind>;
+pub type NodeAddresses = BTreeMap<NodeAddress, NodeAddressKind>;
 
 /// A change of the addresses of the cluster itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReservedAddressEvent {
     /// Complete set of the addresses of all Nodes.
     NodeAddressesChanged(NodeAddresses),
+    /// Complete set of the VIPs that a Node has only just begun to list. kube-vip on that node has
+    /// yet to say whether the host has them as its own.
+    NodesAwaited(BTreeSet<NodeAddress>),
     /// Complete set of the addresses of the API servers.
     ApiServerAddressesChanged(BTreeSet<IpAddr>),
     /// The control-plane addresses that another process has recorded on their Lease.
@@ -36,6 +42,7 @@ pub enum ReservedAddressEvent {
 pub(crate) struct ClusterAddresses {
     /// `None` until they are known.
     nodes: Option<NodeAddresses>,
+    awaited: BTreeSet<NodeAddress>,
     api_servers: BTreeSet<IpAddr>,
     control_plane: BTreeSet<IpAddr>,
     cluster_ips: BTreeMap<IpAddr, ServiceKey>,
@@ -57,15 +64,21 @@ impl ClusterAddresses {
                     if follows_status {
                         Affected::Everything
                     } else {
-                        affected_by_ips(changed_keys(known, new))
+                        affected_by_ips(changed_keys(known, new).map(|(ip, _)| ip))
                     }
+                })
+            }
+            ReservedAddressEvent::NodesAwaited(new) => {
+                Affected::by_replacing(&mut self.awaited, new, |known, new| {
+                    affected_by_ips(known.symmetric_difference(new).map(|(ip, _)| ip))
                 })
             }
             ReservedAddressEvent::ApiServerAddressesChanged(new) => {
                 Affected::by_replacing(&mut self.api_servers, new, difference)
             }
             ReservedAddressEvent::ControlPlaneLeaseRead(new) => {
-                Affected::by_replacing(&mut self.control_plane, new, difference)
+                // They also decide which addresses of Nodes count.
+                Affected::by_replacing(&mut self.control_plane, new, |_, _| Affected::Everything)
             }
             ReservedAddressEvent::ClusterIpsChanged(key, ips) => {
                 let known = self.cluster_ips_by_service.remove(&key).unwrap_or_default();
@@ -91,6 +104,23 @@ impl ClusterAddresses {
         self.nodes.as_ref()
     }
 
+    /// Returns the Nodes that list `ip`.
+    pub(crate) fn nodes_with(
+        &self,
+        ip: IpAddr,
+    ) -> impl Iterator<Item = (&NodeName, NodeAddressKind)> {
+        let first = (ip, NodeName(String::new()));
+        let from_ip = self.nodes.as_ref().map(|nodes| nodes.range(first..)).into_iter().flatten();
+        from_ip
+            .take_while(move |((listed, _), _)| *listed == ip)
+            .map(|((_, node), kind)| (node, *kind))
+    }
+
+    /// Returns whether `node` has yet to say what `ip` is there.
+    pub(crate) fn is_awaited(&self, node: &NodeName, ip: IpAddr) -> bool {
+        self.awaited.contains(&(ip, node.clone()))
+    }
+
     /// Returns the control-plane addresses of another process.
     pub(crate) const fn control_plane(&self) -> &BTreeSet<IpAddr> {
         &self.control_plane
@@ -104,18 +134,32 @@ impl ClusterAddresses {
     }
 
     /// Returns what `vip` is, if `service` must not have it. What a Service has already is not taken from it by the choice of
-    /// another one, or by a node that lists it.
-    pub(crate) fn reserved_purpose(&self, vip: Vip, service: &Service) -> Option<&'static str> {
+    /// another one, by a Node that lists it as an additional address, or by one on which it `is_only_a_vip`.
+    pub(crate) fn reserved_purpose(
+        &self,
+        vip: Vip,
+        service: &Service,
+        is_only_a_vip: impl Fn(&NodeName) -> bool,
+    ) -> Option<&'static str> {
         let (ip, is_new) = (vip.ip(), !service.has_in_status(vip));
         let is_api_service =
             |key: &ServiceKey| (&*key.namespace, &*key.name) == ("default", "kubernetes");
-        let node = self.nodes.as_ref().and_then(|nodes| nodes.get(&ip));
+        let mut is_used_by_kubelet = service.used_by_nodes().iter().any(|(_, used)| *used == vip);
+        let mut belongs_to_node = false;
+        for (node, kind) in self.nodes_with(ip) {
+            let is_primary = kind == NodeAddressKind::Primary;
+            is_used_by_kubelet |= is_primary;
+            belongs_to_node |= is_new || (is_primary && !is_only_a_vip(node));
+        }
+        // An API server may advertise whichever address its kubelet has chosen.
+        let belongs_to_api_server =
+            self.api_servers.contains(&ip) && (is_new || !is_used_by_kubelet);
         let cluster_ip = self.cluster_ips.get(&ip).filter(|key| **key != service.key);
         if self.control_plane.contains(&ip) {
             Some("the control-plane address")
-        } else if node.is_some_and(|kind| is_new || *kind == NodeAddressKind::Primary) {
+        } else if belongs_to_node {
             Some("the address of a node")
-        } else if self.api_servers.contains(&ip) {
+        } else if belongs_to_api_server {
             Some("the address of an API server")
         } else {
             cluster_ip

@@ -17,6 +17,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use types::address::Vip;
+use types::kubernetes::Node;
 
 /// State of the cluster and of this host, without that of features.
 #[derive(Debug, Clone, Default)]
@@ -40,6 +41,19 @@ pub struct State {
 }
 
 impl State {
+    /// Returns whether `ip` is in use as the address of a Service or of the control plane.
+    pub(crate) fn is_vip(&self, ip: IpAddr) -> bool {
+        self.cluster.is_in_a_status(ip)
+            || self.cluster.addresses.control_plane().contains(&ip)
+            || self.control_plane.iter().flatten().any(|vip| vip.ip() == ip)
+    }
+
+    /// Returns the addresses by which `node` is reached. Its kubelet may also list a VIP, which leads
+    /// to whichever node has that now.
+    pub(crate) fn addresses_of(&self, node: &Node) -> impl Iterator<Item = IpAddr> {
+        node.addresses.iter().copied().filter(|ip| !self.is_vip(*ip))
+    }
+
     /// Returns the addresses of Nodes in the subnets of `interface`, without those of this host.
     #[must_use]
     pub fn nodes_in_subnets_of(&self, interface: &InterfaceName) -> BTreeSet<IpAddr> {
@@ -51,7 +65,7 @@ impl State {
             .filter_map(|address| IpNet::new(address.ip, address.prefix_len).ok())
             .collect();
         let own: BTreeSet<IpAddr> = addresses.iter().map(|address| address.ip).collect();
-        let nodes = self.cluster.nodes().flat_map(|node| node.addresses.iter().copied());
+        let nodes = self.cluster.nodes().flat_map(|node| self.addresses_of(node));
         nodes
             .filter(|ip| !own.contains(ip) && subnets.iter().any(|subnet| subnet.contains(ip)))
             .filter(|ip| !self.network.has_host_address(interface, *ip))

@@ -6,6 +6,7 @@ use crate::model::interface::{AddressOwner, InterfaceName};
 use crate::model::problems::NotAnnouncedReason;
 use crate::model::state::State;
 use crate::planner::state::PlannerState;
+use crate::planner::vips_of_nodes;
 use ipnet::Ipv4Net;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -62,7 +63,7 @@ pub(super) fn admitted_vips(
         );
     }
     for vip in &vips {
-        check_address(service, *vip, features.is_leased(&service.key, *vip), host, state)?;
+        check_address(service, *vip, features.is_leased(&service.key, *vip), host, state, config)?;
     }
     state.cluster.pools.check(service, &vips, &config.pools_config_map)?;
     Ok(vips)
@@ -89,12 +90,14 @@ fn check_address(
     is_leased: bool,
     host: &HostAddresses,
     state: &State,
+    config: &Config,
 ) -> Result<(), NotAnnouncedReason> {
     let detail = |purpose| format!("{vip} is {purpose}, use another address");
     let is_control_plane = state.control_plane.as_ref().is_some_and(|vips| vips.contains(&vip));
     let in_cluster = is_control_plane.then_some("the control-plane address");
+    let is_only_a_vip = |node: &_| vips_of_nodes::is_only_a_vip(vip, service, node, state, config);
     if let Some(purpose) =
-        in_cluster.or_else(|| state.cluster.addresses.reserved_purpose(vip, service))
+        in_cluster.or_else(|| state.cluster.addresses.reserved_purpose(vip, service, is_only_a_vip))
     {
         return Err(NotAnnouncedReason::AddressTaken(detail(purpose)));
     }

@@ -10,7 +10,7 @@ use crate::model::state::ownership::WantedProbes;
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::state::PlannerState;
 use crate::planner::unannounced::ProbeRule;
-use crate::planner::{StatusUpdate, VipHost, leftovers, ownerless};
+use crate::planner::{StatusUpdate, VipHost, leftovers, ownerless, vips_of_nodes};
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::{Ingress, Service, ServiceKey};
@@ -81,6 +81,7 @@ pub(super) fn status_updates(
         }
     }
     leftovers::add_removals(&mut updates, classified, owns_default_group, planner_state, config);
+    vips_of_nodes::add_conditions(&mut updates, classified, state, config);
     (updates, probes)
 }
 
@@ -232,10 +233,13 @@ pub(super) fn changed_conditions(
     shared: Vec<Vip>,
     dns_group: Option<String>,
 ) -> Option<StatusConditions> {
-    let is_changed =
-        shared != service.shared_addresses() || dns_group.as_ref() != service.dns_group();
+    let mut used_by_nodes = service.used_by_nodes().to_vec();
+    used_by_nodes.retain(|(_, vip)| service.has_in_status(*vip));
+    let is_changed = shared != service.shared_addresses()
+        || dns_group.as_ref() != service.dns_group()
+        || used_by_nodes != service.used_by_nodes();
     let others = || {
         service.conditions.as_ref().map(|conditions| conditions.others.clone()).unwrap_or_default()
     };
-    is_changed.then(|| StatusConditions { shared, dns_group, others: others() })
+    is_changed.then(|| StatusConditions { shared, dns_group, used_by_nodes, others: others() })
 }

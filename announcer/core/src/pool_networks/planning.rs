@@ -72,7 +72,7 @@ fn carries_node_traffic(interface: &InterfaceName, state: &State, config: &Confi
         return true;
     }
     let Some(node) = state.cluster.node(&config.node) else { return false };
-    node.addresses.iter().any(|ip| state.network.has_host_address(interface, *ip))
+    state.addresses_of(node).any(|ip| state.network.has_host_address(interface, ip))
 }
 
 /// Returns the name of the interface of `pool`, which need not exist yet.

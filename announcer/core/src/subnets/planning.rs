@@ -100,7 +100,7 @@ fn subnet_of(ip: IpAddr, own: &NodeSubnets) -> Option<IpNet> {
 }
 
 fn has_node_outside(subnet: IpNet, state: &State) -> bool {
-    state.cluster.addresses.nodes().into_iter().flatten().any(|(ip, kind)| {
+    state.cluster.addresses.nodes().into_iter().flatten().any(|((ip, _), kind)| {
         *kind == NodeAddressKind::Primary
             && ip.is_ipv4() == subnet.addr().is_ipv4()
             && !subnet.contains(ip)

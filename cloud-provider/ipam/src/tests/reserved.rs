@@ -5,6 +5,8 @@ use crate::plan::Plan;
 use crate::refusal::RefusalReason;
 use crate::state::Event;
 use crate::tests::cluster::{IpamFixture, annotated, reason, service};
+use types::kubernetes::{Ingress, NodeName, Service};
+use types::status_conditions::StatusConditions;
 
 const POOL: &[(&str, &str)] = &[("range-global", "10.0.0.1-10.0.0.2")];
 
@@ -54,6 +56,42 @@ fn service_keeps_the_address_of_a_new_node_with_a_warning() {
         (reason(&plan, &key), fixture.addresses(&key)),
         (Some(RefusalReason::StaticConflict), "10.0.0.1")
     );
+}
+
+fn announce(service: &mut Service) {
+    let ip = "10.0.0.1".parse().unwrap();
+    service.ingress = vec![Ingress { ip, is_vip: true, ports: service.ports.clone() }];
+}
+
+#[test]
+fn announced_address_that_a_node_lists_is_refused_only_once_it_has_left_the_status() {
+    let mut fixture = IpamFixture::with_pools(POOL);
+    let key = fixture.store(service("shop", "web"));
+    fixture.settle();
+    fixture.edit(&key, announce);
+    fixture.ipam.apply(node(&["10.0.0.1"]));
+    assert_eq!(fixture.settle(), Plan::default());
+    fixture.restart(POOL);
+    fixture.ipam.apply(node(&["10.0.0.1"]));
+    assert_eq!(fixture.settle(), Plan::default());
+    let other = fixture.store(annotated("tenant", "web", "10.0.0.1"));
+    let refusals = fixture.settle().refusals;
+    assert!(refusals[&other].to_string().contains("belongs to node n1"));
+    fixture.edit(&key, |service| service.ingress.clear());
+    assert_eq!(reason(&fixture.settle(), &key), Some(RefusalReason::StaticConflict));
+}
+
+#[test]
+fn address_of_a_node_is_adopted_from_a_status_only_if_that_node_calls_it_a_vip() {
+    for (named, expected) in [("n1", "10.0.0.1"), ("n2", "10.0.0.2")] {
+        let mut fixture = IpamFixture::with_pools(POOL);
+        fixture.ipam.apply(node(&["10.0.0.1"]));
+        let mut web = service("shop", "web");
+        announce(&mut web);
+        let used_by_nodes = vec![(NodeName(named.to_owned()), "10.0.0.1".parse().unwrap())];
+        web.conditions = Some(Box::new(StatusConditions { used_by_nodes, ..Default::default() }));
+        assert_eq!(fixture.serve(web), expected);
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@ why: >-
 steps:
   - given:
       - {address: {link: eth0, address: 192.0.2.1/24}}
-      - {nodeAddresses: [192.0.2.2]}
+      - {nodeAddresses: {n2: [192.0.2.2]}}
       - {apiServerAddresses: [192.0.2.3]}
       - {clusterIps: {default/kubernetes: [10.96.0.1]}}
       - kind: Service

@@ -3,7 +3,7 @@ why: >-
 config: {enable_upnp: true, disable_service_updates: true}
 steps:
   - given:
-      - {nodeAddresses: [192.0.2.1]}
+      - {nodeAddresses: {n2: [192.0.2.1]}}
       - kind: Service
         metadata:
           namespace: shop

@@ -21,7 +21,7 @@ steps:
     plan:
       vips: {eth0: {default: [192.0.2.61]}}
   - given:
-      - {nodeAddresses: [192.0.2.11, 192.0.2.12]}
+      - {nodeAddresses: {n2: [192.0.2.11, 192.0.2.12]}}
     plan:
       vips: {eth0: {default: [192.0.2.60, 192.0.2.61]}}
       statuses: {}

@@ -15,8 +15,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use types::address::Vip;
 use types::kubernetes::{
-    EndpointSlice, Node, NodeHealth, NodeName, ObjectKey, Service, ServiceKey, ServiceOptions,
-    ServiceType, TrafficPolicy,
+    EndpointSlice, Ingress, Node, NodeHealth, NodeName, ObjectKey, Service, ServiceKey,
+    ServiceOptions, ServiceType, TrafficPolicy,
 };
 use types::labels::Labels;
 use types::pools::Pools;
@@ -87,6 +87,7 @@ impl ClusterEvent {
             || port_mapping.as_ref().is_some_and(|options| !options.record.is_empty())
             || egress.as_ref().is_some_and(|options| !options.written.is_empty())
             || !service.shared_addresses().is_empty()
+            || !service.used_by_nodes().is_empty()
             || service.dns_group().is_some();
         match service.kind {
             ServiceType::LoadBalancer => Self::ServiceUpdated(service),
@@ -116,6 +117,8 @@ pub struct Cluster {
     // A B-tree node stores eleven values inline, so large values are boxed.
     services: BTreeMap<ServiceKey, Box<Service>>,
     former_load_balancers: BTreeMap<ServiceKey, Box<Service>>,
+    /// Number of Services that have each address in their status.
+    status_ips: BTreeMap<IpAddr, u32>,
     written_hosts: BTreeMap<ServiceKey, Epoch>,
     endpoint_slices: EndpointSliceIndex,
     endpoints_forbidden: bool,
@@ -157,6 +160,7 @@ impl Default for Cluster {
             uid: None,
             services: BTreeMap::new(),
             former_load_balancers: BTreeMap::new(),
+            status_ips: BTreeMap::new(),
             written_hosts: BTreeMap::new(),
             endpoint_slices: EndpointSliceIndex::default(),
             endpoints_forbidden: false,
@@ -394,15 +398,50 @@ impl Cluster {
             self.pools.forget_mark(&key);
         }
         self.former_load_balancers.remove(&key);
+        let by_status = self.count_status_ips(&key, &service.ingress);
         self.services.insert(key.clone(), Box::new(service));
-        Affected::services([key])
+        Affected::services([key]).and(by_status)
+    }
+
+    /// Counts the addresses of `ingress` instead of those in the known status of the Service `key`.
+    fn count_status_ips(&mut self, key: &ServiceKey, ingress: &[Ingress]) -> Affected {
+        let known =
+            self.services.get(key).map(|known| known.ingress.as_slice()).unwrap_or_default();
+        let mut changed = Vec::new();
+        for entry in ingress {
+            let count = self.status_ips.entry(entry.ip).or_default();
+            if *count == 0 {
+                changed.push(entry.ip);
+            }
+            *count = count.saturating_add(1);
+        }
+        for entry in known {
+            let count = self.status_ips.entry(entry.ip).or_default();
+            *count = count.saturating_sub(1);
+            if *count == 0 {
+                self.status_ips.remove(&entry.ip);
+                changed.push(entry.ip);
+            }
+        }
+        // Other Services are planned with the addresses of Nodes that are no VIPs.
+        let is_of_node = |ip| self.nodes.values().any(|node| node.addresses.contains(ip));
+        if self.is_listed() && changed.iter().any(is_of_node) {
+            return Affected::Everything;
+        }
+        Affected::Nothing
+    }
+
+    /// Returns whether kube-vip has written `ip` into the status of a Service.
+    pub(crate) fn is_in_a_status(&self, ip: IpAddr) -> bool {
+        !self.follows_status && self.status_ips.contains_key(&ip)
     }
 
     fn remove_service(&mut self, key: &ServiceKey) -> Affected {
         self.written_hosts.remove(key);
         self.pools.forget_mark(key);
+        let by_status = self.count_status_ips(key, &[]);
         match (self.services.remove(key), self.former_load_balancers.remove(key)) {
-            (Some(_), _) => Affected::services([key.clone()]),
+            (Some(_), _) => Affected::services([key.clone()]).and(by_status),
             (None, Some(_)) => Affected::NODE,
             (None, None) => Affected::Nothing,
         }
@@ -465,8 +504,8 @@ impl Cluster {
 
     /// Returns the addresses in the status of `service`, without those that are known to belong to a Node.
     pub(crate) fn reported_vips(&self, service: &Service) -> impl Iterator<Item = Vip> {
-        let nodes = self.addresses.nodes().filter(|_| self.follows_status);
-        let is_node = move |ip| nodes.is_some_and(|all| all.contains_key(&ip));
+        let is_node =
+            move |ip| self.follows_status && self.addresses.nodes_with(ip).next().is_some();
         let reported = service.ingress.iter().filter(move |ingress| !is_node(ingress.ip));
         reported.filter_map(|ingress| Vip::new(ingress.ip).ok())
     }

@@ -77,7 +77,7 @@ fn subnets_are_exchanged_with_a_node_in_another_subnet() {
         ("198.51.100.2", NodeAddressKind::Additional, true),
         ("198.51.100.2", NodeAddressKind::Primary, false),
     ] {
-        let addresses = BTreeMap::from([(ip.parse().unwrap(), kind)]);
+        let addresses = BTreeMap::from([((ip.parse().unwrap(), NodeName("n2".to_owned())), kind)]);
         apply(
             &mut state,
             ClusterEvent::Reserved(ReservedAddressEvent::NodeAddressesChanged(addresses)),

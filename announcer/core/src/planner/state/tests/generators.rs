@@ -243,7 +243,7 @@ fn other_hosts() -> impl Strategy<Value = Event> {
         ))),
         (ips(), kind).prop_map(|(ips, kind)| Event::Cluster(ClusterEvent::Reserved(
             ReservedAddressEvent::NodeAddressesChanged(
-                ips.into_iter().map(|ip| (ip, kind)).collect()
+                ips.into_iter().map(|ip| ((ip, NodeName("n2".to_owned())), kind)).collect()
             )
         ))),
         // No two Services have the same cluster IP.

@@ -1,0 +1,146 @@
+//! VIPs that a kubelet has taken for the address of its Node. The Service keeps such an address:
+//! if it were withdrawn, the kubelet would choose another one, and then the VIP again.
+//!
+//! Only the node itself can tell such a VIP from its real address. It says so in a condition of the
+//! Service, which tenants cannot write, and which outlasts restarts and failovers.
+//!
+//! ```text
+//!   a Node lists a VIP --> the others wait --+--> its kube-vip writes the condition: the VIP stays
+//!                                            +--> it does not: the Service loses the address
+//! ```
+
+use crate::model::config::Config;
+use crate::model::problems::NodeError;
+use crate::model::reserved_addresses::{NodeAddress, NodeAddressKind, NodeAddresses};
+use crate::model::state::State;
+use crate::model::state::cluster::Cluster;
+use crate::planner::StatusUpdate;
+use crate::planner::service_eligibility::ClassifiedServices;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use types::address::Vip;
+use types::kubernetes::{NodeName, Service, ServiceKey};
+use types::state_machine::Time;
+
+/// Time that a node has to write the condition.
+const WAIT_FOR_NODE: Duration = Duration::from_secs(10);
+/// Most entries in the condition. With the longest names, its message then still fits into 32 kB.
+const MAX_ENTRIES: usize = 100;
+
+/// Returns whether `vip` of `service` is no address of `node`, although its Node says so.
+pub(super) fn is_only_a_vip(
+    vip: Vip,
+    service: &Service,
+    node: &NodeName,
+    state: &State,
+    config: &Config,
+) -> bool {
+    // Other controllers write the real addresses of nodes into a status.
+    if !config.update_status {
+        return false;
+    }
+    if *node == config.node {
+        return !state.network.has_own_address(vip.ip());
+    }
+    service.used_by_nodes().contains(&(node.clone(), vip))
+        || state.cluster.addresses.is_awaited(node, vip.ip())
+}
+
+/// Returns the VIPs by which the cluster tries to reach this node.
+fn vips_of_this_node(state: &State, config: &Config) -> Vec<Vip> {
+    let Some(node) = state.cluster.node(&config.node) else { return Vec::new() };
+    let mut vips = Vec::new();
+    // Only the first of each family is used; a kubelet may list all that the host has.
+    for is_ipv4 in [true, false] {
+        if let Some(ip) = node.addresses.iter().find(|ip| ip.is_ipv4() == is_ipv4)
+            && state.is_vip(*ip)
+            && !state.network.has_own_address(*ip)
+        {
+            vips.extend(Vip::new(*ip));
+        }
+    }
+    vips
+}
+
+/// Returns a problem for each VIP that this Node has as its address.
+pub(super) fn node_errors(state: &State, config: &Config) -> impl Iterator<Item = NodeError> {
+    vips_of_this_node(state, config).into_iter().map(NodeError::VipIsNodeAddress)
+}
+
+/// Adds what this node has to say in the conditions of Services to `updates`.
+///
+/// An entry stays after the Node was mended, because in a large cluster the other nodes learn that
+/// late. It goes with the address, or when the address turns out to be the node's own.
+pub(super) fn add_conditions(
+    updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
+    classified: &ClassifiedServices<'_>,
+    state: &State,
+    config: &Config,
+) {
+    let vips = vips_of_this_node(state, config);
+    let admitted = classified.announced.iter().chain(&classified.without_endpoints);
+    let admitted = admitted.map(|eligible| (eligible.service, vips.as_slice()));
+    let others = classified.not_announced.iter().map(|(service, _)| (*service, [].as_slice()));
+    for (service, vips) in admitted.chain(others) {
+        let mut entries = service.used_by_nodes().to_vec();
+        entries
+            .retain(|(node, vip)| *node != config.node || !state.network.has_own_address(vip.ip()));
+        for vip in vips.iter().filter(|vip| service.has_in_status(**vip)) {
+            let entry = (config.node.clone(), *vip);
+            if !entries.contains(&entry) && entries.len() < MAX_ENTRIES {
+                entries.push(entry);
+            }
+        }
+        if entries == service.used_by_nodes() {
+            continue;
+        }
+        let update =
+            updates.entry(service.key.clone()).or_insert_with(|| StatusUpdate::unchanged(service));
+        let known = || service.conditions.as_deref().cloned().unwrap_or_default();
+        update.conditions.get_or_insert_with(known).used_by_nodes = entries;
+    }
+}
+
+/// The Nodes that have begun to list a VIP, and until when they are waited for.
+#[derive(Debug, Default)]
+pub(super) struct AwaitedNodes {
+    until: BTreeMap<NodeAddress, Time>,
+}
+
+impl AwaitedNodes {
+    /// Compares the `new` addresses of Nodes with those of `cluster`. Returns whether one more is awaited.
+    pub(super) fn observe(&mut self, new: &NodeAddresses, cluster: &Cluster, now: Time) -> bool {
+        let Some(known) = cluster.addresses.nodes() else { return false };
+        let mut has_more = false;
+        for (listed, kind) in new {
+            let (ip, node) = listed;
+            if *kind != NodeAddressKind::Primary
+                || !cluster.is_in_a_status(*ip)
+                || known.get(listed) == Some(kind)
+            {
+                continue;
+            }
+            // A node that joins had no VIP before, so the address is its own.
+            if known.keys().any(|(_, known_node)| known_node == node) {
+                self.until.insert(listed.clone(), now + WAIT_FOR_NODE);
+                has_more = true;
+            }
+        }
+        has_more
+    }
+
+    /// Forgets those whose time is over. Returns whether there were any.
+    pub(super) fn expire(&mut self, now: Time) -> bool {
+        let count = self.until.len();
+        self.until.retain(|_, until| now < *until);
+        self.until.len() < count
+    }
+
+    pub(super) fn all(&self) -> BTreeSet<NodeAddress> {
+        self.until.keys().cloned().collect()
+    }
+
+    pub(super) fn next_timeout(&self) -> Option<Time> {
+        self.until.values().min().copied()
+    }
+}
