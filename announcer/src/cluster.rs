@@ -9,6 +9,7 @@ use crate::k8s::node_name::correct_node_name;
 use crate::k8s::nodes::{NodeNeeds, NodeScope};
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use crate::k8s::watch::cluster_watches;
+use crate::net::link_monitor::list_vips;
 use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::state::Event;
 use shared::kube_client::metrics::ApiRequestMetrics;
@@ -32,7 +33,7 @@ pub(crate) async fn connect(
         // The load balancer needs their addresses even where the client does not.
         connection.servers.get_or_insert_default();
     }
-    correct_node_name(&connection.client, config).await;
+    correct_node_name(&connection.client, config, list_vips()).await;
     Ok(Some(connection))
 }
 

@@ -30,7 +30,8 @@ static NEXT: AtomicU32 = AtomicU32::new(0);
 /// A network namespace that goes with this value.
 #[derive(Debug)]
 pub struct Namespace {
-    name: String,
+    /// Its name for `ip netns`.
+    pub name: String,
 }
 
 impl Namespace {

@@ -13,6 +13,7 @@ use crate::config::{
 use crate::election::observer::observe_segment;
 use crate::instance_lock::running_instance;
 use crate::k8s::node_name::correct_node_name;
+use crate::net::link_monitor::list_vips;
 use announcer_core::doctor::{Facts, Finding, Level, SegmentFacts, announced_vips, diagnose};
 use announcer_core::election::frame::HelloKey;
 use announcer_core::model::interface::InterfaceName;
@@ -100,7 +101,7 @@ async fn gather_facts(mut daemon_config: DaemonConfig, files: LoadedFiles) -> Fa
     let connect = || kube_client::connect_lazily(&daemon_config.kubeconfig_search, &requests);
     let connection = daemon_config.mode.standalone().is_none().then(connect);
     if let Some(connection) = &connection {
-        correct_node_name(&connection.client, &mut daemon_config).await;
+        correct_node_name(&connection.client, &mut daemon_config, list_vips()).await;
     }
     let running =
         running_instance(&daemon_config.hello.sender.instance, daemon_config.scope_hash());

@@ -2,7 +2,6 @@
 //! Manifests of kube-vip before 0.8, and its Helm chart, have no `vip_nodename`.
 
 use crate::config::DaemonConfig;
-use crate::net::link_monitor::list_vips;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;
 use kube::{Api, Client};
@@ -21,14 +20,18 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 const PAGE_SIZE: u32 = 100;
 
 /// Uses the name of the Node with an address of this host, if `vip_nodename` is not set and no Node is called like the
-/// host. Only Services need it.
-pub async fn correct_node_name(client: &Client, daemon_config: &mut DaemonConfig) {
+/// host. Only Services need it. The `vips` on this host do not count.
+pub async fn correct_node_name(
+    client: &Client,
+    daemon_config: &mut DaemonConfig,
+    vips: impl Future<Output = BTreeSet<IpAddr>>,
+) {
     if !daemon_config.planner.services || daemon_config.has_node_name {
         return;
     }
     let (host_name, mut addresses) = (daemon_config.planner.node.clone(), host_addresses());
     // Another Node may still list a VIP that has moved here.
-    if let Ok(Ok(vips)) = timeout(LOOKUP_TIMEOUT, list_vips()).await {
+    if let Ok(vips) = timeout(LOOKUP_TIMEOUT, vips).await {
         addresses.retain(|ip| !vips.contains(ip));
     }
     let lookup = timeout(LOOKUP_TIMEOUT, find_by_address(client, &host_name, &addresses)).await;

@@ -157,11 +157,13 @@ pub(crate) async fn list_ipv4_addresses(
     Ok(listed)
 }
 
-/// Returns the addresses that any instance has installed on this host.
-pub(crate) async fn list_vips() -> Result<BTreeSet<IpAddr>, LinkMonitorError> {
+/// Returns the addresses that any instance has installed on this host; none if they cannot be read.
+pub(crate) async fn list_vips() -> BTreeSet<IpAddr> {
     let mut vips = BTreeSet::new();
-    let mut socket = DumpSocket::open_socket()?;
-    for kernel_event in socket.dump(libc::RTM_GETADDR, "addresses", &[0; 8]).await? {
+    let Ok(mut socket) = DumpSocket::open_socket() else { return vips };
+    for kernel_event in
+        socket.dump(libc::RTM_GETADDR, "addresses", &[0; 8]).await.unwrap_or_default()
+    {
         // VIPs are deprecated host prefixes.
         if let NetlinkEvent::AddressUpdated(KernelAddress { ip, length, temporary: true, .. }) =
             kernel_event
@@ -170,7 +172,7 @@ pub(crate) async fn list_vips() -> Result<BTreeSet<IpAddr>, LinkMonitorError> {
             vips.insert(ip);
         }
     }
-    Ok(vips)
+    vips
 }
 
 fn owner(address: &KernelAddress, mark: AddressMark) -> AddressOwner {

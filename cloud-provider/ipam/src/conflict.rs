@@ -143,9 +143,7 @@ fn is_only_listed_by(reserver: &Reserver, record: &ServiceRecord, vip: Vip) -> b
     let mut nodes = service.used_by_nodes().iter().filter(|(_, used)| *used == vip);
     match reserver {
         // Another load balancer, such as that of k3s, writes real addresses of nodes into the status.
-        Reserver::Node(name) => {
-            record.owned.contains(&vip) || nodes.any(|(node, _)| node.0 == *name)
-        }
+        Reserver::Node(name) => record.owned.contains(&vip) || nodes.any(|(node, _)| node == name),
         // An API server may advertise whichever address its kubelet has chosen.
         Reserver::ApiServers(_) => record.owned.contains(&vip) || nodes.next().is_some(),
         Reserver::ControlPlaneEndpoint | Reserver::ControlPlaneVip => false,

@@ -294,7 +294,7 @@ impl Service {
 
     /// Returns the Nodes of which its status says that they have taken one of its VIPs for their own.
     #[must_use]
-    pub fn used_by_nodes(&self) -> &[(NodeName, Vip)] {
+    pub fn used_by_nodes(&self) -> &[(String, Vip)] {
         match &self.conditions {
             Some(conditions) => &conditions.used_by_nodes,
             None => &[],

@@ -3,7 +3,6 @@
 //! also after a restart. They are not annotations, because users can edit those.
 
 use crate::address::Vip;
-use crate::kubernetes::NodeName;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -21,9 +20,9 @@ pub struct StatusConditions {
     pub shared: Vec<Vip>,
     /// DNS name whose group it has. Other namespaces may get other addresses of that name.
     pub dns_group: Option<String>,
-    /// Nodes that have reported one of its addresses as their own, although it was only a VIP there.
+    /// Names of Nodes that have reported one of its addresses as their own, although it was only a VIP there.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub used_by_nodes: Vec<(NodeName, Vip)>,
+    pub used_by_nodes: Vec<(String, Vip)>,
     /// Conditions of other programs, kept because a patch replaces the whole list.
     pub others: Vec<Value>,
 }
@@ -73,9 +72,9 @@ impl StatusConditions {
     }
 }
 
-fn parse_node_and_address(pair: &str) -> Option<(NodeName, Vip)> {
+fn parse_node_and_address(pair: &str) -> Option<(String, Vip)> {
     let (node, address) = pair.split_once('=')?;
-    Some((NodeName(node.to_owned()), address.parse().ok()?))
+    Some((node.to_owned(), address.parse().ok()?))
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ pub(super) fn is_only_a_vip(
     if *node == config.node {
         return !state.network.has_own_address(vip.ip());
     }
-    service.used_by_nodes().contains(&(node.clone(), vip))
+    service.used_by_nodes().contains(&(node.0.clone(), vip))
         || state.cluster.addresses.is_awaited(node, vip.ip())
 }
 
@@ -83,10 +83,11 @@ pub(super) fn add_conditions(
     let others = classified.not_announced.iter().map(|(service, _)| (*service, [].as_slice()));
     for (service, vips) in admitted.chain(others) {
         let mut entries = service.used_by_nodes().to_vec();
-        entries
-            .retain(|(node, vip)| *node != config.node || !state.network.has_own_address(vip.ip()));
+        entries.retain(|(node, vip)| {
+            *node != config.node.0 || !state.network.has_own_address(vip.ip())
+        });
         for vip in vips.iter().filter(|vip| service.has_in_status(**vip)) {
-            let entry = (config.node.clone(), *vip);
+            let entry = (config.node.0.clone(), *vip);
             if !entries.contains(&entry) && entries.len() < MAX_ENTRIES {
                 entries.push(entry);
             }

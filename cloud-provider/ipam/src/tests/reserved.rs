@@ -5,7 +5,7 @@ use crate::plan::Plan;
 use crate::refusal::RefusalReason;
 use crate::state::Event;
 use crate::tests::cluster::{IpamFixture, annotated, reason, service};
-use types::kubernetes::{Ingress, NodeName, Service};
+use types::kubernetes::{Ingress, Service};
 use types::status_conditions::StatusConditions;
 
 const POOL: &[(&str, &str)] = &[("range-global", "10.0.0.1-10.0.0.2")];
@@ -88,7 +88,7 @@ fn address_of_a_node_is_adopted_from_a_status_only_if_that_node_calls_it_a_vip()
         fixture.ipam.apply(node(&["10.0.0.1"]));
         let mut web = service("shop", "web");
         announce(&mut web);
-        let used_by_nodes = vec![(NodeName(named.to_owned()), "10.0.0.1".parse().unwrap())];
+        let used_by_nodes = vec![(named.to_owned(), "10.0.0.1".parse().unwrap())];
         web.conditions = Some(Box::new(StatusConditions { used_by_nodes, ..Default::default() }));
         assert_eq!(fixture.serve(web), expected);
     }

@@ -44,7 +44,7 @@ fn assert_open([near, far]: &[TcpStream; 2]) {
 fn vips_move_behind_each_primary_address_and_stay_installed() {
     let fixture = start_with_vips();
     let node = &fixture.segment.node;
-    node.sysctl("net.ipv4.conf.eth0.promote_secondaries", "1");
+    node.sysctl("net/ipv4/conf/eth0/promote_secondaries", "1");
     node.ip("route add 198.51.100.0/24 dev eth0 src 192.0.2.7");
     node.ip("address add 192.0.2.1/24 dev eth0");
     node.ip("address add 192.0.2.2/24 dev eth0");
@@ -80,7 +80,7 @@ fn connections_outlast_the_move_also_if_masqueraded_to_the_vip() {
     node.ip_batch("address add 10.244.0.1/24 dev pod\nlink set pod up\n");
     pod.ip_batch("address add 10.244.0.2/24 dev eth0\nlink set eth0 up\n");
     pod.ip("route add default via 10.244.0.1");
-    node.sysctl("net.ipv4.ip_forward", "1");
+    node.sysctl("net/ipv4/ip_forward", "1");
     nft(node, "add table ip plugin");
     nft(node, "add chain ip plugin out { type nat hook postrouting priority 100 ; }");
     nft(node, "add rule ip plugin out ip saddr 10.244.0.2 masquerade fully-random");

@@ -4,7 +4,7 @@ steps:
   - given:
       - {nodeAddresses: {n2: [192.0.2.12]}}
       - kind: Service
-        metadata: {namespace: shop, name: web, annotations: {kube-vip.io/loadbalancerIPs: 192.0.2.10, kube-vip.io/vipHost: n3, kube-vip.io/UsedAsNodeAddress: n3=192.0.2.10}}
+        metadata: {namespace: shop, name: web, annotations: {kube-vip.io/loadbalancerIPs: 192.0.2.10, kube-vip.io/vipHost: n3}}
         spec: {type: LoadBalancer, ports: [{port: 80}]}
         status:
           loadBalancer: {ingress: [{ip: 192.0.2.10, ipMode: VIP, ports: [{port: 80, protocol: TCP}]}]}
