@@ -131,6 +131,8 @@ async fn await_own_address_first(segment: &BareSegment, vips: &[IpAddr]) -> Resu
 async fn own_address_is_first_after_reconfiguration(manager: Manager) -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(1).await?;
     let _server = DhcpServer::dnsmasq(&segment, 11..=11, "--no-ping").await?;
+    // The manager starts as at boot: systemd-networkd 252 may fail on addresses that it finds.
+    segment.ip("n1", "address flush dev eth0 scope global\n").await?;
     // A DHCP client must not rename the machine.
     let mut command = segment.on("n1", "unshare");
     command.args(["--uts", concat!(env!("CARGO_MANIFEST_DIR"), "/setup/isolated.sh")]);
