@@ -6,7 +6,7 @@ use crate::lost_nodes::report::OffReason;
 use crate::lost_nodes::table::install_batches;
 use crate::model::config::Config;
 use crate::model::state::State;
-use crate::model::state::cluster::{Cluster, ClusterEvent};
+use crate::model::state::cluster::ClusterEvent;
 use crate::planner::Planner;
 use crate::planner::state::Event;
 use crate::planner::state::tests::generators::start;

@@ -69,6 +69,7 @@ pub(crate) enum Subject {
     ControlPlaneConfig,
     PeerVips,
     NodeAddresses,
+    AwaitedNodes,
     HeardNodes,
     LostNodes,
     NodeWithoutEgress,
@@ -160,6 +161,7 @@ fn cluster_subject(event: &ClusterEvent) -> Option<Subject> {
         | ClusterEvent::PoolsForbidden => Subject::TenantPools,
         ClusterEvent::Reserved(event) => match event {
             ReservedAddressEvent::NodeAddressesChanged(_) => Subject::NodeAddresses,
+            ReservedAddressEvent::NodesAwaited(_) => Subject::AwaitedNodes,
             ReservedAddressEvent::ApiServerAddressesChanged(_) => Subject::ApiServerAddresses,
             ReservedAddressEvent::ControlPlaneLeaseRead(_) => Subject::ControlPlaneLease,
             ReservedAddressEvent::ClusterIpsChanged(key, _) => Subject::ClusterIps(key.clone()),
