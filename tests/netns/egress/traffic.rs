@@ -10,7 +10,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 use tests::cluster::{SOON, wait};
 use tests::dsr::await_shares;
-use tests::e2e_hosts::{CLIENT, NODES};
+use tests::e2e_hosts::{CLIENT, NODES, ipv4, ipv6};
 use tests::egress::{Flow, Pod, SERVER, SERVER_IPS, Server, ensure_kept, page};
 use tests::lan::netns_socket::{connect, on_host};
 use tests::process::run;
@@ -113,6 +113,51 @@ async fn tcp_udp_and_icmp_of_all_pods_leave_with_the_address_behind_the_port_fil
     scene.connect(&pods).await.map(drop)
 }
 
+/// Sends a datagram from `pod` to `server` at `ip`, and one back.
+async fn exchange_datagrams(
+    scene: &Scene,
+    pod: &Pod,
+    server: &UdpSocket,
+    ip: IpAddr,
+) -> Result<()> {
+    let client = bind(scene, &pod.name, 0)?;
+    client.connect((ip, server.local_addr()?.port())).await?;
+    client.send(&[1]).await?;
+    let (_, source) = timeout(SOON, server.recv_from(&mut [0])).await.context("no datagram")??;
+    server.send_to(&[2], source).await?;
+    timeout(SOON, client.recv(&mut [0])).await.context("no answer")??;
+    Ok(())
+}
+
+#[tokio::test]
+async fn pods_of_all_nodes_reach_a_port_of_the_host_at_their_own_and_at_other_vips() -> Result<()> {
+    let (scene, _service, pods) = Scene::start(&[]).await?;
+    let others = [ipv4(101), ipv6(101)];
+    let owner = scene.owner(&NODES).await?;
+    // So that one node owns all four addresses.
+    let local = serde_json::json!({"spec": {"externalTrafficPolicy": "Local"}});
+    let _other = scene.segment.expose_with("web", &others, &[owner.to_owned()], &local).await?;
+    let host_port = Server::listen(&scene.segment, owner, 8443)?;
+    for vip in VIPS.into_iter().chain(others) {
+        for pod in &pods {
+            // The rules of its node may not have the second Service yet.
+            let what = format!("{} to reach {vip} on {owner}", pod.name);
+            let open = || host_port.try_open(pod, vip, Duration::from_secs(2));
+            wait::answer(&what, SOON, open).await?.check().await?;
+        }
+        // Bound to the VIP, so that the answers come from there.
+        let open = || Ok(std::net::UdpSocket::bind((vip, 0))?);
+        let server = on_host(&scene.segment, owner, open)?;
+        server.set_nonblocking(true)?;
+        let server = UdpSocket::from_std(server)?;
+        for pod in &pods {
+            let exchanged = exchange_datagrams(&scene, pod, &server, vip).await;
+            exchanged.with_context(|| format!("UDP of {} to {vip}", pod.name))?;
+        }
+    }
+    scene.connect(&pods).await.map(drop)
+}
+
 #[tokio::test]
 async fn annotations_of_the_original_choose_the_destinations() -> Result<()> {
     let mut scene = Scene::make().await?;
@@ -121,8 +166,7 @@ async fn annotations_of_the_original_choose_the_destinations() -> Result<()> {
         [scene.add_pod("default", "n2").await?, scene.add_pod("default", "n3").await?];
     let (node, far) = (node_ips("n2")?, Server::listen(&scene.segment, SERVER, 25)?);
     let near = Server::listen(&scene.segment, CLIENT, 443)?;
-    let (mut before, client) =
-        (scene.await_sources(&pod, node).await?, tests::e2e_hosts::ipv4(250));
+    let (mut before, client) = (scene.await_sources(&pod, node).await?, ipv4(250));
     let ports = [
         ("egress-destination-ports", "tcp:443, udp:25"),
         ("egress-denied-networks", "198.18.0.248/29"),

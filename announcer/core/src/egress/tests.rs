@@ -61,6 +61,7 @@ fn facts(request: EgressRequest) -> Facts {
             vips: [ip("192.0.2.5")].into(),
             api_servers: [ip("198.51.100.1")].into(),
         },
+        service_vips: Arc::new([Vip::new(ip("192.0.2.11")).unwrap()].into()),
     };
     let mut facts = Facts {
         plan: Arc::new(plan),
@@ -158,6 +159,18 @@ fn annotations_and_settings_decide_what_is_inside_the_cluster() {
     assert_eq!(translated(&facts, forced.clone()), ["10.0.0.1"]);
     let set = EgressConfig { service_networks: parse_networks("10.0.0.0/24").unwrap(), ..forced };
     assert_eq!(translated(&facts, set), ["10.43.0.1"]);
+}
+
+#[test]
+fn own_address_has_no_snat_and_those_of_other_services_count_as_inside_the_cluster() {
+    for (includes_internal, expected) in
+        [(false, [false, false, true]), (true, [false, true, true])]
+    {
+        let facts = facts(EgressRequest { includes_internal, ..Default::default() });
+        let translation = translations(&facts, EgressConfig::default()).remove(0);
+        let destinations = [vip().ip(), ip("192.0.2.11"), ip("192.0.2.12")];
+        assert_eq!(destinations.map(|to| translation.applies_to(to, None)), expected);
+    }
 }
 
 #[test]
