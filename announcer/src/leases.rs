@@ -439,12 +439,14 @@ impl LeaseMetrics {
         metrics
     }
 
-    /// Updates the gauges; `leases` has each Lease, and whether this node owns what it records.
+    /// Updates the gauges; `leases` has each Lease, and whether this node owns what it records. Other Leases
+    /// lose their series: each Service may have one of its own.
     pub fn update<'a>(&mut self, leases: impl Iterator<Item = (&'a ObjectKey, bool)>) {
         let leases: BTreeMap<ObjectKey, bool> =
             leases.map(|(key, owned)| (key.clone(), owned)).collect();
         for gone in self.last_owned.keys().filter(|key| !leases.contains_key(key)) {
             self.leaders.remove(&self.leader_labels(gone));
+            self.transitions.remove(&lease_labels(gone));
         }
         for (key, owned) in &leases {
             if self.last_owned.get(key) != Some(owned) {
@@ -456,11 +458,7 @@ impl LeaseMetrics {
 
     /// Counts that this node acquires a Lease.
     pub fn count_acquisition(&self, key: &ObjectKey) {
-        let labels = LeaseLabels {
-            lease_namespace: key.namespace.to_string(),
-            lease_name: key.name.to_string(),
-        };
-        self.transitions.get_or_create(&labels).inc();
+        self.transitions.get_or_create(&lease_labels(key)).inc();
     }
 
     fn leader_labels(&self, key: &ObjectKey) -> LeaderLabels {
@@ -470,6 +468,10 @@ impl LeaseMetrics {
             lease_name: key.name.to_string(),
         }
     }
+}
+
+fn lease_labels(key: &ObjectKey) -> LeaseLabels {
+    LeaseLabels { lease_namespace: key.namespace.to_string(), lease_name: key.name.to_string() }
 }
 
 /// Capacity of the event queue; the watch waits while it is full.

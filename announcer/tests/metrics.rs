@@ -1,4 +1,5 @@
-//! Checks the metrics table in docs/reference/metrics.md; `UPDATE=1` regenerates it.
+//! Checks the metrics table in docs/reference/metrics.md; `UPDATE=1` regenerates it. Also checks that series end
+//! with what they name.
 
 use announcer::admin::address_metrics::AddressMetrics;
 use announcer::balancer::metrics::BalancerMetrics;
@@ -26,13 +27,15 @@ use announcer_core::model::bgp_peer::{
     NextHops, PeerConfig, PeerName, PeerOptions, RouterId, UpdateSource,
 };
 use announcer_core::model::interface::InterfaceName;
+use prometheus_client::encoding::text::encode;
+use prometheus_client::registry::Registry;
 use shared::events::EventMetrics;
 use shared::kube_client::metrics::ApiRequestMetrics;
 use shared::metrics_docs::metrics_markdown;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 use types::bgp::AsNumber;
-use types::kubernetes::ServiceKey;
+use types::kubernetes::{NodeName, ObjectKey, ServiceKey};
 use types::state_machine::Time;
 
 fn peer() -> PeerConfig {
@@ -113,4 +116,45 @@ fn documentation_has_every_metric() {
         std::fs::read_to_string(path).unwrap() == expected,
         "run UPDATE=1 cargo test -p announcer --test metrics"
     );
+}
+
+/// Returns the series that have `name` in a label.
+fn series_of(registry: &Registry, name: &str) -> Vec<String> {
+    let mut text = String::new();
+    encode(&mut text, registry).unwrap();
+    text.lines().filter(|line| line.contains(&format!("=\"{name}"))).map(str::to_owned).collect()
+}
+
+#[test]
+fn node_without_a_share_loses_its_series() {
+    let mut registry = Registry::default();
+    let mut metrics = DsrMetrics::register(&mut registry);
+    let [stays, goes] = ["stays", "goes"].map(|name| NodeName(name.to_owned()));
+    metrics.count_packets(&stays, 7);
+    metrics.count_packets(&goes, 1);
+    metrics.retain_nodes(&[stays].into());
+    assert_eq!(series_of(&registry, "goes"), [""; 0]);
+    assert_eq!(series_of(&registry, "stays"), [r#"dsr_packets_total{to_node="stays"} 7"#]);
+}
+
+#[test]
+fn lease_of_a_deleted_service_loses_its_series() {
+    let mut registry = Registry::default();
+    let mut metrics = LeaseMetrics::register(&mut registry, "n1");
+    let [stays, goes] = ["stays", "goes"].map(|name| ObjectKey::new("default", name));
+    metrics.count_acquisition(&stays);
+    metrics.count_acquisition(&goes);
+    metrics.update([(&stays, true), (&goes, true)].into_iter());
+    metrics.update([(&stays, false)].into_iter());
+    assert_eq!(series_of(&registry, "goes"), [""; 0]);
+    assert_eq!(series_of(&registry, "stays").len(), 2);
+}
+
+#[test]
+fn removed_bgp_peer_loses_its_series() {
+    let mut registry = Registry::default();
+    let metrics = PeerMetrics::new(&BgpMetrics::register(&mut registry), &peer());
+    assert!(!series_of(&registry, "192.0.2.1").is_empty());
+    drop(metrics);
+    assert_eq!(series_of(&registry, "192.0.2.1"), [""; 0]);
 }

@@ -37,9 +37,11 @@ pub(super) type InstallResult = Result<Arc<SteeringRules>, String>;
 pub(super) type InstallResults = BTreeMap<InterfaceName, InstallResult>;
 
 /// Metrics of direct server return.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Default)]
 pub struct DsrMetrics {
     packets: MetricFamily<NodeLabel, Counter>,
+    /// The nodes that have a series.
+    nodes: BTreeSet<NodeName>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -60,8 +62,16 @@ impl DsrMetrics {
     }
 
     /// Counts packets for `node`.
-    pub fn count_packets(&self, node: &NodeName, count: u64) {
+    pub fn count_packets(&mut self, node: &NodeName, count: u64) {
         self.packets.get_or_create(&NodeLabel { to_node: node.0.clone() }).inc_by(count);
+        self.nodes.insert(node.clone());
+    }
+
+    /// Removes the series of all nodes but `nodes`.
+    pub fn retain_nodes(&mut self, nodes: &BTreeSet<NodeName>) {
+        for gone in self.nodes.extract_if(.., |node| !nodes.contains(node)) {
+            self.packets.remove(&NodeLabel { to_node: gone.0 });
+        }
     }
 }
 
@@ -163,6 +173,20 @@ impl SteeringTables {
             }
             self.interfaces.insert(name.clone(), tables);
         }
+        // Without any interface no further check is due.
+        if is_check_due || wanted.is_empty() {
+            self.forget_nodes_without_share();
+        }
+    }
+
+    /// Nodes come and go with autoscaling, so their series must not stay.
+    fn forget_nodes_without_share(&mut self) {
+        let mut nodes = BTreeSet::new();
+        for rules in self.interfaces.values().filter_map(|tables| tables.rules.as_ref()) {
+            nodes.insert(self.node.clone());
+            nodes.extend(rules.nodes_by_counter().into_values());
+        }
+        self.metrics.retain_nodes(&nodes);
     }
 
     /// After a failure the interface has no tables, so that its Services are served by their owners.
@@ -247,7 +271,7 @@ impl SteeringTables {
         Ok(())
     }
 
-    fn read_counters(&self, interface: &InterfaceName, tables: &mut InterfaceTables) {
+    fn read_counters(&mut self, interface: &InterfaceName, tables: &mut InterfaceTables) {
         let mut nodes =
             tables.rules.as_ref().map(|rules| rules.nodes_by_counter()).unwrap_or_default();
         nodes.insert(HERE_COUNTER.to_owned(), self.node.clone());

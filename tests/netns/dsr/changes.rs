@@ -70,8 +70,11 @@ async fn node_that_sends_and_does_not_receive_loses_its_share() -> Result<()> {
     let (scene, _service) = Scene::start(&[]).await?;
     let owner = scene.owner(&NODES).await?;
     let deaf = without(owner).pop().context("no other node")?;
+    let series = "curl -s 127.0.0.1:2112/metrics | grep -c ^kube_vip_dsr_packets_total";
+    succeeds(&scene.segment, owner, &format!("[ $({series}) = 3 ]")).await?;
     let _fault = scene.segment.one_way(owner, deaf).await?;
-    scene.await_shares(&[owner], &without(deaf)).await
+    scene.await_shares(&[owner], &without(deaf)).await?;
+    succeeds(&scene.segment, owner, &format!("[ $({series}) = 2 ]")).await.map(drop)
 }
 
 #[tokio::test]
