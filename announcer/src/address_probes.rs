@@ -2,55 +2,153 @@
 
 use crate::context::Context;
 use crate::daemon::Daemon;
-use crate::election::observer::probe_addresses;
+use crate::election::observer::ProbeSocket;
+use announcer_core::address_probes::{AddressProbes, ProbeOptions};
+use announcer_core::model::arp_budget::{ArpBudget, Purpose};
 use announcer_core::model::state::ownership::{OwnershipEvent, ProbeResults, WantedProbes};
 use announcer_core::planner::state::Event;
-use std::collections::BTreeSet;
+use shared::clock::{Clock, sleep_until};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::future::poll_fn;
+use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep_until};
+use types::log_once::LogOnce;
 
-/// Time after which addresses that a host answered for are probed again.
-const RETRY_INTERVAL: Duration = Duration::from_secs(3);
+/// The interval is short, because the status of a Service waits for the result.
+const OPTIONS: ProbeOptions = ProbeOptions {
+    interval: Duration::from_millis(100),
+    purpose: Purpose::NewAddress,
+    repeat_after: Some(Duration::from_secs(3)),
+};
 
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let wanted_rx = daemon.watch_plan_part(|plan, _| std::mem::take(&mut plan.probes));
-    daemon.spawn("address probes", run(wanted_rx, context.events_tx.clone()));
+    let driver = Driver {
+        clock: context.clock,
+        budget: context.arp_budget.clone(),
+        probes: AddressProbes::new(OPTIONS, context.arp_budget.clone()),
+        wanted: WantedProbes::new(),
+        sockets: BTreeMap::new(),
+        errors: LogOnce::new(),
+    };
+    daemon.spawn("address probes", driver.run(wanted_rx, context.events_tx.clone()));
 }
 
-/// Probes the wanted addresses and reports the results, until a channel is closed.
-async fn run(mut wanted_rx: watch::Receiver<WantedProbes>, events_tx: mpsc::Sender<Event>) {
-    let (mut results, mut reported) = (ProbeResults::new(), ProbeResults::new());
-    let (mut to_repeat, mut repeat_at) = (BTreeSet::new(), Instant::now());
-    loop {
-        let wanted = wanted_rx.borrow_and_update().clone();
-        results.retain(|vip, _| wanted.contains_key(vip));
-        if results != reported {
-            reported = results.clone();
-            if events_tx
-                .send(Event::Ownership(OwnershipEvent::AddressesProbed(results.clone())))
-                .await
-                .is_err()
-            {
-                return;
+/// Gives the probes their sockets.
+struct Driver {
+    clock: Clock,
+    budget: ArpBudget,
+    probes: AddressProbes,
+    wanted: WantedProbes,
+    /// By interface index. Each is open only while answers matter.
+    sockets: BTreeMap<u32, ProbeSocket>,
+    errors: LogOnce<String>,
+}
+
+impl Driver {
+    /// Probes the wanted addresses and reports the results, until a channel is closed.
+    async fn run(
+        mut self,
+        mut wanted_rx: watch::Receiver<WantedProbes>,
+        events_tx: mpsc::Sender<Event>,
+    ) {
+        let mut reported = ProbeResults::new();
+        wanted_rx.mark_changed();
+        loop {
+            let timeout = self.probes.next_timeout().map(|time| self.clock.instant(time));
+            let is_readable = poll_fn(|context| {
+                let mut sockets = self.sockets.values();
+                let is_ready = sockets.any(|socket| socket.poll_readable(context).is_ready());
+                if is_ready { Poll::Ready(()) } else { Poll::Pending }
+            });
+            tokio::select! {
+                changed = wanted_rx.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    self.set_wanted(wanted_rx.borrow_and_update().clone());
+                }
+                () = is_readable => {}
+                () = sleep_until(timeout) => {}
+            }
+            self.receive_answers();
+            self.send_due();
+            let results = self.results();
+            if results != reported {
+                reported = results.clone();
+                let event = Event::Ownership(OwnershipEvent::AddressesProbed(results));
+                if events_tx.send(event).await.is_err() {
+                    return;
+                }
             }
         }
-        let due =
-            wanted.iter().filter(|(vip, _)| !results.contains_key(vip) || to_repeat.contains(*vip));
-        if let Some((_, interface)) = due.clone().next() {
-            let vips =
-                due.filter(|(_, probed_on)| *probed_on == interface).map(|(vip, _)| *vip).collect();
-            let probed = probe_addresses(interface, &vips).await;
-            to_repeat.retain(|vip| !probed.contains_key(vip));
-            results.extend(probed);
-            continue;
-        }
-        let in_use = || results.iter().filter(|(_, answers)| **answers).map(|(vip, _)| *vip);
-        tokio::select! {
-            changed = wanted_rx.changed() => if changed.is_err() { return },
-            () = sleep_until(repeat_at), if in_use().next().is_some() => {
-                (to_repeat, repeat_at) = (in_use().collect(), Instant::now() + RETRY_INTERVAL);
+    }
+
+    fn set_wanted(&mut self, wanted: WantedProbes) {
+        let on_ethernet = wanted.iter().filter(|(_, interface)| interface.mac.is_some());
+        let indexes = on_ethernet.map(|(vip, interface)| (*vip, interface.index));
+        self.probes.set_wanted(self.clock.now(), indexes);
+        self.wanted = wanted;
+    }
+
+    /// A socket that fails is closed, and opened again for the next probe.
+    fn receive_answers(&mut self) {
+        let now = self.clock.now();
+        self.sockets.retain(|index, socket| {
+            let Ok(answers) = socket.receive_answers() else { return false };
+            for vip in answers {
+                self.probes.on_answer(now, *index, vip);
+            }
+            true
+        });
+    }
+
+    fn send_due(&mut self) {
+        let now = self.clock.now();
+        let mut attempts = Vec::new();
+        self.probes.send_due(now, |vip, permit| {
+            let Some(mac) = self.wanted.get(&vip).and_then(|interface| interface.mac) else {
+                return false;
+            };
+            let socket = open_once(&mut self.sockets, permit.index(), self.clock);
+            let result = socket.and_then(|socket| socket.send_probe(vip, mac, permit));
+            let is_sent = result.is_ok();
+            attempts.push(result);
+            is_sent
+        });
+        if !attempts.is_empty() {
+            self.budget.mark_sent(now, self.clock.now());
+            let errors = attempts.into_iter().filter_map(Result::err);
+            for error in self.errors.update(errors.map(|error| error.to_string())) {
+                tracing::warn!(
+                    error,
+                    "failed to probe addresses, their Services wait for a status; retrying"
+                );
             }
         }
+        let in_use = self.probes.interfaces();
+        self.sockets.retain(|index, _| in_use.contains(index));
+    }
+
+    fn results(&self) -> ProbeResults {
+        let mut results = self.probes.results();
+        // An interface without a hardware address has no neighbors that could be asked.
+        let without_neighbors = self.wanted.iter().filter(|(_, interface)| interface.mac.is_none());
+        results.extend(without_neighbors.map(|(vip, _)| (*vip, false)));
+        results
+    }
+}
+
+/// Returns the socket of the interface `index`, and opens it if there is none.
+fn open_once(
+    sockets: &mut BTreeMap<u32, ProbeSocket>,
+    index: u32,
+    clock: Clock,
+) -> anyhow::Result<&mut ProbeSocket> {
+    match sockets.entry(index) {
+        Entry::Occupied(open) => Ok(open.into_mut()),
+        Entry::Vacant(entry) => Ok(entry.insert(ProbeSocket::open(index, clock)?)),
     }
 }

@@ -33,6 +33,7 @@ use crate::k8s::watch::watch_bgp_peers;
 use crate::kept_routes::KeptRoutes;
 use announcer_core::bgp::fsm::{DesiredRoutes, PreviousSpeaker, ShutdownReason, ShutdownRequest};
 use announcer_core::bgp::routes::{Routes, longest_match, with_peer_defaults};
+use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::bgp_peer::{BGP_PORT, PeerConfig, PeerName};
 use announcer_core::model::config::PeerSource;
 use announcer_core::planner::Plan;
@@ -114,6 +115,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         shutdown_rx: daemon.stop_signal(TASK),
         status_requests_rx,
         sessions_tx: context.bgp_sessions.clone(),
+        arp_budget: context.arp_budget.clone(),
     };
     daemon.spawn(TASK, run_speaker(context.clock, metrics, bfd, inputs, events_tx));
 }
@@ -185,6 +187,7 @@ struct SpeakerInputs {
     status_requests_rx: mpsc::Receiver<oneshot::Sender<BgpStatus>>,
     /// Gets the peers with an established session.
     sessions_tx: watch::Sender<BTreeSet<PeerName>>,
+    arp_budget: ArpBudget,
 }
 
 /// Runs the BGP speaker until shutdown is requested. Then it marks the routes that are not kept with the GRACEFUL_SHUTDOWN
@@ -213,6 +216,7 @@ async fn run_speaker(
         events_tx,
         sessions_tx: inputs.sessions_tx.clone(),
         bfd,
+        arp_budget: inputs.arp_budget.clone(),
     };
     let mut speaker = Speaker {
         context,

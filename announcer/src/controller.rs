@@ -13,6 +13,7 @@ use crate::daemon::Daemon;
 use crate::heartbeat::{Heartbeat, STALL_TIMEOUT};
 use crate::k8s::service_status::StatusPatch;
 use announcer_core::election::ElectionEvent;
+use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::hello::GroupId;
 use announcer_core::model::host_network::{HostNetwork, NetworkEvent};
 use announcer_core::model::interface::InterfaceName;
@@ -58,6 +59,7 @@ pub(crate) struct Controller {
     clock: Clock,
     queues: Queues,
     network_rx: watch::Receiver<Arc<HostNetwork>>,
+    arp_budget: ArpBudget,
     ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
     installed_rx: watch::Receiver<Arc<InstalledByInterface>>,
     interfaces_tx: watch::Sender<Arc<InterfaceInputs>>,
@@ -93,6 +95,7 @@ impl Controller {
             clock,
             queues,
             network_rx: context.network.subscribe(),
+            arp_budget: context.arp_budget.clone(),
             ownership_rx: context.ownership.subscribe(),
             installed_rx: context.installed.subscribe(),
             interfaces_tx: context.interfaces.clone(),
@@ -204,6 +207,8 @@ impl Controller {
 
     fn update_network(&mut self) {
         let network = Arc::clone(&self.network_rx.borrow_and_update());
+        // Before a plan has anybody send on a new interface.
+        self.arp_budget.set_links(network.links());
         self.handle_event(Event::Network(NetworkEvent::Replaced(network)));
     }
 

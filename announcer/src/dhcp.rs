@@ -10,16 +10,19 @@ mod translation;
 use crate::context::Context;
 use crate::daemon::Daemon;
 use crate::dhcp::macvlans::Macvlans;
-use crate::dhcp::sockets::Sockets;
+use crate::dhcp::sockets::{Sockets, read_arp_table};
 use crate::dhcp::translation::TranslationTables;
+use announcer_core::dhcp::frames::{self, Outgoing};
 use announcer_core::dhcp::leases::{Input, Leases, Output};
 use announcer_core::dhcp::plan::{DhcpPlan, LeaseStatuses};
+use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::vip_groups::OwnershipByInterface;
 use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
 use anyhow::Context as _;
 use shared::clock::{Clock, sleep_until};
 use shared::tasks::{send_if_changed, spawn_thread};
+use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -27,7 +30,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
 use types::address::MacAddress;
-use types::state_machine::StateMachine;
+use types::state_machine::{StateMachine, Time};
 
 /// Shortest time between two passes over all leases, so that a burst of frames costs one.
 const MIN_PASS_INTERVAL: Duration = Duration::from_millis(20);
@@ -50,14 +53,18 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
             Event::Feature(FeatureEvent::Dhcp(statuses.clone()))
         }),
     );
+    let (clock, budget) = (context.clock, context.arp_budget.clone());
+    let mut leases = Leases::new(attempts, RandomState::new().hash_one(()));
+    leases.share_budget(budget.clone());
     let run = move || async move {
         let driver = Driver {
-            clock: Clock::start(),
-            leases: Leases::new(attempts, RandomState::new().hash_one(())),
+            clock,
+            leases,
             macvlans: Macvlans::open(&instance, network_rx)
                 .await
                 .context("cannot open a netlink socket")?,
-            tables: TranslationTables::new(instance),
+            tables: TranslationTables::new(instance, budget.clone()),
+            budget,
             sockets: Sockets::default(),
             plan_rx,
             ownership_rx,
@@ -73,6 +80,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
 /// Gives the leases their inputs, and applies their outputs.
 struct Driver {
     clock: Clock,
+    budget: ArpBudget,
     leases: Leases,
     macvlans: Macvlans,
     tables: TranslationTables,
@@ -112,7 +120,7 @@ impl Driver {
             self.process_inputs(inputs).await;
             next_pass.await;
         }
-        self.tables.shut_down(&self.leases, self.clock.now()).await;
+        self.tables.shut_down(&self.leases, &mut self.sockets, self.clock).await;
         self.macvlans.delete_all().await;
     }
 
@@ -121,43 +129,74 @@ impl Driver {
         self.leases.set_unix_time(now, UNIX_EPOCH.elapsed().unwrap_or_default());
         let outputs =
             inputs.into_iter().flat_map(|input| self.leases.handle_input(now, input)).collect();
-        self.send(outputs).await;
-        let outputs = self.leases.handle_timeout(self.clock.now());
-        self.send(outputs).await;
+        self.send(now, outputs).await;
+        let now = self.clock.now();
+        let outputs = self.leases.handle_timeout(now);
+        self.send(now, outputs).await;
         let statuses = self.leases.statuses();
         log_changes(&self.statuses_tx.borrow(), &statuses);
         send_if_changed(&self.statuses_tx, statuses);
         for (mac, result) in self.macvlans.sync(&self.leases, self.clock).await {
-            let outputs =
-                self.leases.handle_input(self.clock.now(), Input::InterfaceChanged(mac, result));
+            let now = self.clock.now();
+            let outputs = self.leases.handle_input(now, Input::InterfaceChanged(mac, result));
             if !outputs.is_empty() {
-                self.send(outputs).await;
+                self.send(now, outputs).await;
             }
         }
         self.tables.sync(self.macvlans.translations(&self.leases), self.clock.now());
         let ownership = Arc::clone(&self.ownership_rx.borrow());
-        self.tables.announce_outdated(&ownership, self.clock.now());
+        self.tables.announce_outdated(&ownership, &mut self.sockets, self.clock.now());
     }
 
-    async fn send(&mut self, outputs: Vec<Output>) {
+    /// Executes `outputs`, which the leases have returned at `decided_at`.
+    async fn send(&mut self, decided_at: Time, outputs: Vec<Output>) {
         self.sockets.sync(&self.leases);
-        for output in outputs {
-            match output {
-                Output::ProbeHosts(parent) => {
-                    self.sockets.probe_hosts(&parent, &self.plan_rx.borrow().hosts)
+        let mut outputs = VecDeque::from(outputs);
+        while let Some(output) = outputs.pop_front() {
+            let is_message = matches!(output, Output::Send(_, Outgoing::Message(_)));
+            let input = match output {
+                Output::ReadArpTable(parent) => {
+                    Some(Input::ArpTableRead(parent.index, read_arp_table(&parent)))
                 }
-                Output::Send(mac, frame) => {
-                    tracing::debug!(%mac, ?frame, "sending for DHCP lease");
-                    if let Some(lease) = self.leases.all().get(&mac)
-                        && let Some(frame) = frame.encode(&lease.wanted().spec, lease.source_mac())
-                        && let Some(index) =
-                            self.macvlans.ensure_sending_interface(lease.wanted()).await
-                    {
-                        self.sockets.send(index, &frame);
-                    }
+                Output::ProbeHost(parent, ip, permit) => {
+                    let is_sent =
+                        self.sockets.send_neighbor(&frames::probe(ip, parent.mac), permit);
+                    if is_sent { None } else { Some(Input::ProbeNotSent(parent.index, ip)) }
+                }
+                Output::Send(mac, frame) => self.send_for_lease(mac, frame).await,
+            };
+            if let Some(input) = input {
+                outputs.extend(self.leases.handle_input(self.clock.now(), input));
+            }
+            if !is_message {
+                // The kernel may have taken long to set an interface up.
+                self.budget.mark_sent(decided_at, self.clock.now());
+            }
+        }
+    }
+
+    /// Returns an input if a probe has not left. Any other frame that fails is like one that is lost.
+    async fn send_for_lease(&mut self, mac: MacAddress, frame: Outgoing) -> Option<Input> {
+        tracing::debug!(%mac, ?frame, "sending for DHCP lease");
+        let lease = self.leases.all().get(&mac)?;
+        let bytes = frame.encode(&lease.wanted().spec, lease.source_mac())?;
+        let index = self.macvlans.ensure_sending_interface(lease.wanted()).await;
+        match frame {
+            Outgoing::Message(_) => self.sockets.send(index?, &bytes),
+            Outgoing::Advertisement { permit, .. } => {
+                self.sockets.send_neighbor(&bytes, permit.on_macvlan(index?));
+            }
+            Outgoing::Probe(ip, permit) => {
+                let parent = permit.index();
+                let is_sent = index.is_some_and(|index| {
+                    self.sockets.send_neighbor(&bytes, permit.on_macvlan(index))
+                });
+                if !is_sent {
+                    return Some(Input::ProbeNotSent(parent, ip));
                 }
             }
         }
+        None
     }
 }
 

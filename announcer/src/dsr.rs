@@ -250,7 +250,7 @@ impl Driver {
         for (_, unused) in
             self.interfaces.extract_if(.., |name, _| !by_interface.contains_key(name))
         {
-            unused.socket.send(&unused.steering.leave());
+            unused.socket.send(unused.steering.leave());
         }
         self.inherited.retain(|name| by_interface.contains_key(name));
         let inputs = Arc::clone(&self.channels.interfaces_rx.borrow_and_update());
@@ -307,7 +307,7 @@ impl Driver {
                     Output::CheckProxy(id, listeners) => {
                         self.checks.push(check_proxy(name.clone(), id, listeners))
                     }
-                    frame => interface.socket.send(&frame),
+                    frame => interface.socket.send(frame),
                 }
             }
             has_changed |= !Arc::ptr_eq(&reports, interface.steering.reports());

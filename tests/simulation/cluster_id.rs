@@ -539,7 +539,7 @@ impl Run {
                     self.plan(Duration::from_millis(1), event);
                 }
             }
-            election::Output::SendProbe { ip, to } => {
+            election::Output::SendProbe { ip, to, .. } => {
                 let answers = others.filter(|who| to.is_none_or(|to| to == mac(*who)));
                 let answers: Vec<_> = answers.filter(|who| self.nodes[*who].installed).collect();
                 for who in answers {

@@ -183,7 +183,7 @@ impl World {
                 Output::Send(mac, Outgoing::Message(message)) => {
                     self.transmit(SimEvent::ToServer(index, mac, message))
                 }
-                Output::Send(_, Outgoing::Probe(ip)) if is_foreign(ip) => {
+                Output::Send(_, Outgoing::Probe(ip, _)) if is_foreign(ip) => {
                     self.after(200, SimEvent::ToNode(index, Incoming::Neighbor(ip, FOREIGN_HOST)));
                 }
                 _ => {}

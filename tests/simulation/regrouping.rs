@@ -169,7 +169,7 @@ impl Node {
                 Output::SendHello { hello, to } => {
                     sent.push(self.frame(to, Input::HelloReceived { hello, mac: self.mac }));
                 }
-                Output::SendProbe { ip, to } => {
+                Output::SendProbe { ip, to, .. } => {
                     sent.push(Frame { from: self.mac, to, payload: Payload::Probe(ip) });
                 }
                 Output::SendPing { .. } | Output::Report(_) => {}

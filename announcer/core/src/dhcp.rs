@@ -6,9 +6,11 @@
 //! - [`frames`]: Ethernet frames that clients send and receive
 
 mod annotations;
+pub mod announcements;
 mod assignment;
 pub mod client;
 pub mod frames;
+mod host_probes;
 pub mod leases;
 pub mod mac_translation;
 pub mod options;

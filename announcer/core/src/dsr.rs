@@ -34,7 +34,7 @@ use crate::dsr::readiness::Readiness;
 use crate::dsr::report::{AddressReport, Problem};
 use crate::dsr::shares::{Distribution, Share};
 use crate::dsr::table::SteeringRules;
-use crate::model::arp_budget::ArpBudget;
+use crate::model::arp_budget::{ArpBudget, Permit};
 use crate::model::forwarding_advert::{JOIN_TIME, MAX_RING_NODES, RingRequest, RingState};
 use crate::model::hello::BootId;
 use crate::model::port_blocks::AnswerState;
@@ -95,7 +95,7 @@ pub enum Input {
 }
 
 /// Action requested by [`Steering`].
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub enum Output {
     /// Send a message.
     Send(Message, Route),
@@ -105,6 +105,8 @@ pub enum Output {
         ip: IpAddr,
         /// Destination hardware address.
         mac: MacAddress,
+        /// From the ARP budget.
+        permit: Permit,
     },
     /// Ask kube-proxy, at the first of these addresses where it listens.
     CheckProxy(AddressId, Vec<SocketAddr>),

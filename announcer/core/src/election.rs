@@ -56,7 +56,7 @@ use crate::election::timers::{Timer, TimerTable};
 use crate::election::transmit::HelloQueue;
 use crate::election::unheard::UnheardMembers;
 use crate::election::witnesses::Witnesses;
-use crate::model::arp_budget::ArpBudget;
+use crate::model::arp_budget::{ArpBudget, Permit};
 use crate::model::heard_members::HeardMembers;
 use crate::model::hello::{BootId, Epoch, GroupId, Hello, Sender, SenderId};
 use crate::model::interface_input::{DesiredState, InstalledGroups, InterfaceState};
@@ -522,7 +522,7 @@ pub enum Input {
 }
 
 /// Action requested by the election. Owned groups are no output but a set: [`HelloElection::ownership`].
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub enum Output {
     /// Send this hello.
     SendHello {
@@ -538,6 +538,8 @@ pub enum Output {
         ip: IpAddr,
         /// Destination hardware address; `None` for broadcast or multicast.
         to: Option<MacAddress>,
+        /// From the ARP budget.
+        permit: Permit,
     },
     /// Send an ICMP echo request.
     SendPing {

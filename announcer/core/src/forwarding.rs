@@ -23,7 +23,7 @@ pub mod table;
 
 use crate::forwarding::peers::Peers;
 use crate::forwarding::rules::{ForwardingRules, Reach};
-use crate::model::arp_budget::ArpBudget;
+use crate::model::arp_budget::{ArpBudget, Permit};
 use crate::model::forwarding_advert::{
     ForwardingAdvert, ForwardingFailure, ForwardingReport, JOIN_TIME, RingRequest, RingState,
     VipBuckets,
@@ -96,7 +96,7 @@ pub enum Input {
 }
 
 /// Action requested by [`Forwarder`]. Rules are no output but a set: [`Forwarder::rules`].
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub enum Output {
     /// Send a hello now.
     SendHello,
@@ -108,6 +108,8 @@ pub enum Output {
         ip: IpAddr,
         /// Destination hardware address; `None` for broadcast or multicast.
         to: Option<MacAddress>,
+        /// From the ARP budget.
+        permit: Permit,
     },
     /// Log that connections are not kept.
     Report(ForwardingFailure),

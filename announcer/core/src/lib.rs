@@ -6,6 +6,7 @@
 //!
 //! Features do not import each other.
 
+pub mod address_probes;
 pub mod balancer;
 pub mod bfd;
 pub mod bgp;

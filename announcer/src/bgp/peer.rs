@@ -14,6 +14,7 @@ use announcer_core::bgp::fsm::{
 };
 use announcer_core::bgp::session_status::SessionState;
 use announcer_core::bgp::update::encode::LocalAddresses;
+use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::bgp_peer::{PeerConfig, PeerName};
 use shared::clock::{self, Clock};
 use shared::tasks::{self, AbortOnDrop};
@@ -59,6 +60,8 @@ pub(super) struct SpeakerContext {
     /// The peers with an established session.
     pub(super) sessions_tx: watch::Sender<BTreeSet<PeerName>>,
     pub(super) bfd: BfdHandle,
+    /// For the discovery of unnumbered peers.
+    pub(super) arp_budget: ArpBudget,
 }
 
 /// Handle of the task of one peer.
@@ -177,7 +180,12 @@ impl PeerTask {
             prefix_limit: context.prefix_limit,
             seed: RandomState::new().hash_one(()),
         };
-        let mut session = SessionDriver::new(settings, context.clock, context.bfd.clone());
+        let mut session = SessionDriver::new(
+            settings,
+            context.clock,
+            context.bfd.clone(),
+            context.arp_budget.clone(),
+        );
         let mut events = session.handle_input(PeerInput::DesiredRoutes(routes));
         let mut counted = None;
         while !session.has_stopped() {
@@ -251,6 +259,7 @@ pub(crate) struct SessionDriver {
     closing: JoinSet<()>,
     connection_events_tx: mpsc::Sender<ConnectionEvent>,
     connection_events_rx: mpsc::Receiver<ConnectionEvent>,
+    arp_budget: ArpBudget,
     bfd: BfdHandle,
     /// BFD state of the path to the peer, with its two addresses.
     path_watch: Option<([IpAddr; 2], PathWatch)>,
@@ -259,7 +268,7 @@ pub(crate) struct SessionDriver {
 
 impl SessionDriver {
     /// Creates a session, which starts with the first call of [`Self::next_events`].
-    fn new(settings: SessionSettings, clock: Clock, bfd: BfdHandle) -> Self {
+    fn new(settings: SessionSettings, clock: Clock, bfd: BfdHandle, arp_budget: ArpBudget) -> Self {
         let (connection_events_tx, connection_events_rx) = mpsc::channel(CONNECTION_EVENT_QUEUE);
         Self {
             config: Arc::new(settings.peer.clone()),
@@ -270,6 +279,7 @@ impl SessionDriver {
             closing: JoinSet::new(),
             connection_events_tx,
             connection_events_rx,
+            arp_budget,
             bfd,
             path_watch: None,
             is_stopped: false,
@@ -367,7 +377,8 @@ impl SessionDriver {
         for output in outputs {
             match output {
                 PeerOutput::Connect(connection) => {
-                    self.open_connection(connection, connect(Arc::clone(&self.config)));
+                    let (config, budget) = (Arc::clone(&self.config), self.arp_budget.clone());
+                    self.open_connection(connection, connect(config, budget, self.clock));
                 }
                 PeerOutput::Write { connection, octets } => {
                     if let Some(connection_handle) = self.connections.get(&connection) {
@@ -401,11 +412,16 @@ async fn path_changed(path_watch: &mut Option<([IpAddr; 2], PathWatch)>) -> Path
 }
 
 /// Connects to the peer; an unnumbered one is discovered first.
-async fn connect(config: Arc<PeerConfig>) -> io::Result<(TcpStream, LocalAddresses)> {
+async fn connect(
+    config: Arc<PeerConfig>,
+    budget: ArpBudget,
+    clock: Clock,
+) -> io::Result<(TcpStream, LocalAddresses)> {
     let remote = match &config.name {
         PeerName::Address(ip) => SocketAddr::new(*ip, config.options.port),
         PeerName::Interface(interface) => {
-            let (ip, index) = unnumbered::discover_link_local_peer(interface).await?;
+            let (ip, index) =
+                unnumbered::discover_link_local_peer(interface, &budget, clock).await?;
             SocketAddrV6::new(ip, config.options.port, 0, index).into()
         }
     };
@@ -454,7 +470,7 @@ mod tests {
             prefix_limit: 1,
             seed: 1,
         };
-        let mut session = SessionDriver::new(settings, clock, bfd);
+        let mut session = SessionDriver::new(settings, clock, bfd, ArpBudget::default());
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let mut router = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         session.accept(listener.accept().await.unwrap().0, Ipv4Addr::LOCALHOST.into());

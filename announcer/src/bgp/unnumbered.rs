@@ -3,18 +3,21 @@
 //! Routers with unnumbered peers learn their neighbors from router advertisements and connect only to those. So this
 //! node sends a router advertisement, too, with each attempt.
 
+use announcer_core::model::arp_budget::{ArpBudget, Permit, Purpose};
 use announcer_core::wire::ndp::{
     ALL_NODES, ALL_ROUTERS, ECHO_REQUEST, ROUTER_ADVERTISEMENT, ROUTER_SOLICITATION, SenderKind,
     classify_sender,
 };
 use nix::net::if_::if_nametoindex;
+use shared::clock::Clock;
 use socket2::{Domain, Protocol, Socket, Type};
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddrV6};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 use tokio::net::UdpSocket;
-use tokio::time::timeout;
+use tokio::time::{sleep_until, timeout};
+use types::address::Family;
 
 /// Maximum wait for a router advertisement. After that any host that has answered is used: not every BGP speaker
 /// sends them.
@@ -26,12 +29,17 @@ const RX_BUFFER_SIZE: usize = 64;
 ///
 /// # Errors
 /// The interface does not exist or is down, or no neighbor answers.
-pub(super) async fn discover_link_local_peer(interface: &str) -> io::Result<(Ipv6Addr, u32)> {
+pub(super) async fn discover_link_local_peer(
+    interface: &str,
+    budget: &ArpBudget,
+    clock: Clock,
+) -> io::Result<(Ipv6Addr, u32)> {
     let with_context =
         |error: io::Error| io::Error::new(error.kind(), format!("interface {interface}: {error}"));
     let index = interface_index(interface).map_err(with_context)?;
     let socket = open_icmp_socket(interface, index).map_err(with_context)?;
-    let found = solicit(&socket, index).await.map_err(with_context)?;
+    solicit(&socket, index, budget, clock).await.map_err(with_context)?;
+    let found = await_neighbor(&socket).await.map_err(with_context)?;
     Ok((found, index))
 }
 
@@ -55,15 +63,35 @@ fn open_icmp_socket(interface: &str, index: u32) -> io::Result<UdpSocket> {
     UdpSocket::from_std(OwnedFd::from(socket).into())
 }
 
-async fn solicit(socket: &UdpSocket, index: u32) -> io::Result<Ipv6Addr> {
-    let solicitations: [(&[u8], _); 3] = [
-        (&ROUTER_ADVERTISEMENT, ALL_NODES),
-        (&ROUTER_SOLICITATION, ALL_ROUTERS),
-        (&ECHO_REQUEST, ALL_NODES),
-    ];
-    for (solicitation, to) in solicitations {
-        socket.send_to(solicitation, SocketAddrV6::new(to, 0, 0, index)).await?;
+/// Asks routers and all other hosts to answer. A packet socket would have to choose the source address itself.
+async fn solicit(
+    socket: &UdpSocket,
+    index: u32,
+    budget: &ArpBudget,
+    clock: Clock,
+) -> io::Result<()> {
+    let budget = budget.on_interface(index);
+    let ndp_messages: [(&[u8], _); 2] =
+        [(&ROUTER_ADVERTISEMENT, ALL_NODES), (&ROUTER_SOLICITATION, ALL_ROUTERS)];
+    for (message, to) in ndp_messages {
+        let permit = await_permit(&budget, clock).await;
+        socket.send_to(message, SocketAddrV6::new(to, 0, 0, permit.index())).await?;
     }
+    socket.send_to(&ECHO_REQUEST, SocketAddrV6::new(ALL_NODES, 0, 0, index)).await?;
+    Ok(())
+}
+
+/// The timeout of the connection attempt ends the wait.
+async fn await_permit(budget: &ArpBudget, clock: Clock) -> Permit {
+    loop {
+        match budget.take(clock.now(), Family::V6, Purpose::Check) {
+            Ok(permit) => return permit,
+            Err(retry_at) => sleep_until(clock.instant(retry_at)).await,
+        }
+    }
+}
+
+async fn await_neighbor(socket: &UdpSocket) -> io::Result<Ipv6Addr> {
     let mut node = None;
     let router = async {
         loop {

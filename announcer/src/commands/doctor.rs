@@ -16,6 +16,7 @@ use crate::k8s::node_name::correct_node_name;
 use crate::net::link_monitor::list_vips;
 use announcer_core::doctor::{Facts, Finding, Level, SegmentFacts, announced_vips, diagnose};
 use announcer_core::election::frame::HelloKey;
+use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::state::State;
 use announcer_core::planner::{Plan, plan};
@@ -25,6 +26,7 @@ use serde::Serialize;
 use shared::cli::{
     OUTPUT_FLAG, OutputFormat, exit_with_usage_error, handle_version, print_stdout, to_json,
 };
+use shared::clock::Clock;
 use shared::kube_client;
 use shared::kube_client::metrics::ApiRequestMetrics;
 use std::collections::BTreeMap;
@@ -156,10 +158,12 @@ async fn observe_segments(
         let interface = state.network.interface(name)?;
         (interface.carrier && interface.mac.is_some()).then_some((interface, vips))
     });
+    let (budget, clock) = (ArpBudget::new(daemon_config.arp_max_rate), Clock::start());
+    budget.set_links(state.network.links());
     let observed = usable.map(|(interface, vips)| {
-        let key = key.clone();
+        let (hellos, budget) = ((daemon_config.hello.port, key.clone()), budget.clone());
         async move {
-            let facts = observe_segment(interface, daemon_config.hello.port, key, vips).await;
+            let facts = observe_segment(interface, hellos, vips, budget, clock).await;
             (interface.name.clone(), facts)
         }
     });

@@ -6,11 +6,10 @@ use crate::net::packet_socket::bpf::{
     UDP, VLAN_ID_MASK, VLAN_TAG, VLAN_TAG_PRESENT,
 };
 use crate::net::packet_socket::{PacketSocket, ReceiveFrameError};
-use announcer_core::dhcp::frames::{
-    self, CLIENT_PORT_V4, CLIENT_PORT_V6, Incoming, link_local_address,
-};
+use announcer_core::dhcp::frames::{CLIENT_PORT_V4, CLIENT_PORT_V6, Incoming, link_local_address};
 use announcer_core::dhcp::leases::{Input, Leases};
 use announcer_core::dhcp::plan::ParentInterface;
+use announcer_core::model::arp_budget::Permit;
 use announcer_core::wire::ethernet::EtherType;
 use announcer_core::wire::ndp::solicited_node_address;
 use socket2::{Domain, SockFilter, Socket, Type};
@@ -19,13 +18,11 @@ use std::io;
 use std::net::{IpAddr, Ipv6Addr};
 use std::task::Poll;
 use tokio::io::unix::AsyncFd;
-use types::address::Family;
+use types::address::{Family, MacAddress};
 use types::log_once::LogOnce;
 
 /// Frames that are read from a socket at a time; a flood must not keep leases from expiring.
 const MAX_FRAMES_PER_READ: usize = 512;
-/// Limit of the hosts that are probed for their hardware address.
-const MAX_PROBED_HOSTS: usize = 512;
 
 struct Listener {
     socket: AsyncFd<PacketSocket>,
@@ -133,28 +130,40 @@ impl Sockets {
         inputs
     }
 
-    /// Sends a frame. One that fails is like one that is lost: the client repeats it.
+    /// Sends a message to servers. One that fails is like one that is lost: the client repeats it.
     pub(super) fn send(&mut self, index: u32, frame: &[u8]) {
-        self.sender = self.sender.take().or_else(|| PacketSocket::open(index).ok());
-        if let Some(Err(error)) = self.sender.as_ref().map(|sender| sender.send_on(index, frame)) {
+        if let Some(Err(error)) = self.sender(index).map(|sender| sender.send_on(index, frame)) {
             tracing::debug!(%error, "failed to send for DHCP lease");
         }
     }
 
-    /// Probes `hosts`, and those in the kernel's ARP table.
-    pub(super) fn probe_hosts(&mut self, parent: &ParentInterface, hosts: &BTreeSet<IpAddr>) {
-        let table = std::fs::read_to_string("/proc/net/arp").unwrap_or_default();
-        let rows = table.lines().filter(|row| row.split_whitespace().last() == Some(&parent.name));
-        let neighbors = rows.filter_map(|row| row.split_whitespace().next()?.parse().ok());
-        for ip in hosts
-            .iter()
-            .copied()
-            .chain(neighbors.filter(|ip| !hosts.contains(ip)))
-            .take(MAX_PROBED_HOSTS)
+    /// Sends ARP or NDP. Returns whether the frame has left.
+    pub(super) fn send_neighbor(&mut self, frame: &[u8], permit: Permit) -> bool {
+        let Some(sender) = self.sender(permit.index()) else { return false };
+        let sent = sender.send_neighbor(frame, permit);
+        sent.inspect_err(|error| tracing::debug!(%error, "failed to send for DHCP lease")).is_ok()
+    }
+
+    /// Returns the socket that sends on all interfaces.
+    fn sender(&mut self, index: u32) -> Option<&PacketSocket> {
+        self.sender = self.sender.take().or_else(|| PacketSocket::open(index).ok());
+        self.sender.as_ref()
+    }
+}
+
+/// Returns the hosts that the kernel's ARP table has on `parent`.
+pub(super) fn read_arp_table(parent: &ParentInterface) -> Vec<(IpAddr, MacAddress)> {
+    let table = std::fs::read_to_string("/proc/net/arp").unwrap_or_default();
+    let mut entries = Vec::new();
+    for row in table.lines() {
+        if let [ip, _, _, mac, _, interface] = Vec::from_iter(row.split_whitespace())[..]
+            && interface == parent.name
+            && let (Ok(ip), Some(mac)) = (ip.parse(), MacAddress::parse(mac))
         {
-            self.send(parent.index, &frames::probe(ip, parent.mac));
+            entries.push((ip, mac));
         }
     }
+    entries
 }
 
 /// Returns the socket filter for received ARP, NDP and messages to DHCP clients, to any hardware address and without a VLAN.

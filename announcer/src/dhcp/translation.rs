@@ -1,22 +1,24 @@
 //! Keeps the tables of [`announcer_core::dhcp::mac_translation`] installed. Without one, leased VIPs are announced with the
 //! hardware address of the node.
 
+use crate::dhcp::sockets::Sockets;
 use crate::kernel_features;
 use crate::net::nftables::{InstanceTables, NftablesTable, is_bridge};
-use crate::net::packet_socket::PacketSocket;
+use announcer_core::dhcp::announcements::MacAnnouncements;
 use announcer_core::dhcp::frames::announcement;
 use announcer_core::dhcp::leases::Leases;
 use announcer_core::dhcp::mac_translation::{self, MacTranslations};
 use announcer_core::dhcp::plan::ParentInterface;
 use announcer_core::kernel_features::KernelFeature;
+use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::vip_groups::OwnershipByInterface;
 use announcer_core::wire::nftables::{Batch, TableFamily, TableKind, TableName};
+use shared::clock::Clock;
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
-use types::address::Vip;
 use types::log_once::LogOnce;
 use types::state_machine::Time;
 
@@ -25,18 +27,21 @@ const ENTRY_LIFETIME: Duration = Duration::from_secs(65);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(20);
 /// Interval at which it is checked that no other program has removed a table.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Rounds of announcements when a VIP loses the hardware address of its lease, and the time between them.
-const ANNOUNCE_ROUNDS: u32 = 3;
-const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(50);
+/// Longest time for which a shutdown waits for the ARP budget, so that each VIP gets a first announcement.
+const MAX_ANNOUNCE_TIME: Duration = Duration::from_millis(1_500);
+/// The same for the repeats.
+const MAX_REPEAT_TIME: Duration = Duration::from_millis(200);
+/// Time for which frames to the hardware address of a lease are still accepted after the last announcement.
+const LAST_FRAMES_TIME: Duration = Duration::from_millis(50);
 
 /// The tables of all interfaces.
 pub(super) struct TranslationTables {
     instance: InstanceTables,
     /// By the name of their interface, and their family.
     tables: BTreeMap<(String, TableFamily), NftablesTable>,
-    /// VIPs whose neighbors know a hardware address that is not accepted any more, with the rounds of announcements that are left.
-    outdated: BTreeMap<ParentInterface, (BTreeSet<Vip>, u32)>,
-    announce_at: Time,
+    /// VIPs whose neighbors know a hardware address that is not accepted any more.
+    outdated: MacAnnouncements,
+    budget: ArpBudget,
     installed: BTreeMap<ParentInterface, MacTranslations>,
     refresh_at: Time,
     check_at: Time,
@@ -45,14 +50,14 @@ pub(super) struct TranslationTables {
 
 impl TranslationTables {
     /// Removes the tables that a crashed process has left.
-    pub(super) fn new(instance: String) -> Self {
+    pub(super) fn new(instance: String, budget: ArpBudget) -> Self {
         let instance = InstanceTables::new(TableKind::MacTranslation, instance);
         instance.remove_stale([]);
         Self {
             instance,
             tables: BTreeMap::new(),
-            outdated: BTreeMap::new(),
-            announce_at: Time::START,
+            outdated: MacAnnouncements::default(),
+            budget,
             check_at: Time::START,
             installed: BTreeMap::new(),
             refresh_at: Time::START,
@@ -62,7 +67,7 @@ impl TranslationTables {
 
     pub(super) fn next_timeout(&self) -> Option<Time> {
         let check_at = (!self.installed.is_empty()).then_some(self.check_at);
-        check_at.into_iter().chain((!self.outdated.is_empty()).then_some(self.announce_at)).min()
+        check_at.into_iter().chain(self.outdated.next_timeout()).min()
     }
 
     pub(super) fn sync(&mut self, wanted: BTreeMap<ParentInterface, MacTranslations>, now: Time) {
@@ -88,9 +93,7 @@ impl TranslationTables {
             let is_same =
                 |vip, mac| wanted.get(parent).and_then(|macs| macs.announced.get(vip)) == Some(mac);
             for (vip, _) in before.announced.iter().filter(|(vip, mac)| !is_same(vip, mac)) {
-                let (vips, rounds) = self.outdated.entry(parent.clone()).or_default();
-                vips.insert(*vip);
-                *rounds = ANNOUNCE_ROUNDS;
+                self.outdated.add(now, parent, *vip);
             }
         }
         (self.installed, self.refresh_at) = (wanted, now + REFRESH_INTERVAL);
@@ -98,24 +101,23 @@ impl TranslationTables {
 
     /// Announces the VIPs that have lost the hardware address of their lease, and that this node still owns. Clients would else wait
     /// for the next periodic announcement.
-    pub(super) fn announce_outdated(&mut self, ownership: &OwnershipByInterface, now: Time) {
-        if now < self.announce_at {
-            return;
-        }
-        self.announce_at = now + ANNOUNCE_INTERVAL;
-        self.outdated.retain(|parent, (vips, rounds)| {
-            let Some(owned) = ownership.get(&InterfaceName(parent.name.clone())) else {
-                return false;
-            };
-            vips.retain(|vip| owned.groups.values().any(|group| group.vips.contains(vip)));
-            if !vips.is_empty()
-                && let Ok(socket) = PacketSocket::open(parent.index)
-            {
-                vips.iter().for_each(|vip| drop(socket.send(&announcement(vip.ip(), parent.mac))));
-            }
-            *rounds -= 1;
-            *rounds > 0 && !vips.is_empty()
+    pub(super) fn announce_outdated(
+        &mut self,
+        ownership: &OwnershipByInterface,
+        sockets: &mut Sockets,
+        now: Time,
+    ) {
+        self.outdated.retain(|parent, vip| {
+            let owned = ownership.get(&InterfaceName(parent.name.clone()));
+            owned.is_some_and(|owned| owned.groups.values().any(|group| group.vips.contains(&vip)))
         });
+        self.send_announcements(sockets, now);
+    }
+
+    fn send_announcements(&mut self, sockets: &mut Sockets, now: Time) {
+        for (parent, vip, permit) in self.outdated.take_due(now, &self.budget) {
+            sockets.send_neighbor(&announcement(vip.ip(), parent.mac), permit);
+        }
     }
 
     fn install(
@@ -156,21 +158,36 @@ impl TranslationTables {
     }
 
     /// Tells neighbors that the VIPs are at the hardware address of the node, and removes the tables.
-    pub(super) async fn shut_down(&mut self, leases: &Leases, now: Time) {
+    pub(super) async fn shut_down(&mut self, leases: &Leases, sockets: &mut Sockets, clock: Clock) {
+        let start = clock.now();
         let mut accepting = self.installed.clone();
         accepting.values_mut().for_each(|macs| macs.announced.clear());
-        self.sync(accepting, now);
-        for parent in self.installed.keys() {
-            let Ok(socket) = PacketSocket::open(parent.index) else { continue };
-            let wanted = leases.all().values().map(|lease| lease.wanted());
-            let on_parent = wanted.filter(|lease| lease.parent.as_ref() == Ok(parent));
-            let vips = on_parent.flat_map(|lease| &lease.announced);
-            let frames: Vec<_> = vips.map(|vip| announcement(vip.ip(), parent.mac)).collect();
-            for _ in 0..ANNOUNCE_ROUNDS {
-                frames.iter().for_each(|frame| drop(socket.send(frame)));
-                tokio::time::sleep(ANNOUNCE_INTERVAL).await;
+        self.sync(accepting, start);
+        self.outdated = MacAnnouncements::default();
+        for wanted in leases.all().values().map(|lease| lease.wanted()) {
+            if let Ok(parent) = &wanted.parent
+                && self.installed.contains_key(parent)
+            {
+                wanted.announced.iter().for_each(|vip| self.outdated.add(start, parent, *vip));
             }
         }
-        self.sync(BTreeMap::new(), now);
+        if self.outdated.has_unannounced() {
+            self.announce_last_time(sockets, clock).await;
+        }
+        self.sync(BTreeMap::new(), start);
+    }
+
+    async fn announce_last_time(&mut self, sockets: &mut Sockets, clock: Clock) {
+        let start = clock.now();
+        while let Some(due_at) = self.outdated.next_timeout() {
+            let limit =
+                if self.outdated.has_unannounced() { MAX_ANNOUNCE_TIME } else { MAX_REPEAT_TIME };
+            if due_at > start + limit {
+                break;
+            }
+            tokio::time::sleep_until(clock.instant(due_at)).await;
+            self.send_announcements(sockets, clock.now());
+        }
+        tokio::time::sleep(LAST_FRAMES_TIME).await;
     }
 }

@@ -97,10 +97,13 @@ impl DsrSocket {
     }
 
     /// Sends the frame of `output`. A failure is like a loss on the way.
-    pub(super) fn send(&self, output: &Output) {
-        if let Some((socket, frame)) = self.socket.as_ref().zip(self.encode(output))
-            && let Err(error) = socket.get_ref().send(&frame)
-        {
+    pub(super) fn send(&self, output: Output) {
+        let (Some(socket), Some(frame)) = (&self.socket, self.encode(&output)) else { return };
+        let sent = match output {
+            Output::AskKernel { permit, .. } => socket.get_ref().send_neighbor(&frame, permit),
+            _ => socket.get_ref().send(&frame),
+        };
+        if let Err(error) = sent {
             tracing::debug!(interface = %self.interface, %error, "failed to send DSR message");
         }
     }
@@ -128,10 +131,10 @@ impl DsrSocket {
         let source = self.mac?;
         let (message, route) = match output {
             Output::Send(message, route) => (message, *route),
-            Output::AskKernel { ip: IpAddr::V4(ip), mac } => {
+            Output::AskKernel { ip: IpAddr::V4(ip), mac, .. } => {
                 return Some(ArpMessage::probe(*ip, source).frame(*mac).to_vec());
             }
-            Output::AskKernel { ip: IpAddr::V6(ip), mac } => {
+            Output::AskKernel { ip: IpAddr::V6(ip), mac, .. } => {
                 return Some(ndp::probe(*ip, source, Some(*mac)));
             }
             Output::CheckProxy(..) => return None,

@@ -123,7 +123,9 @@ impl ForwarderDriver {
             match output {
                 Output::SendHello => election.queue_hello(),
                 Output::RequestHellos => election.request_hellos(now),
-                Output::SendProbe { ip, to } => probes.push(election::Output::SendProbe { ip, to }),
+                Output::SendProbe { ip, to, permit } => {
+                    probes.push(election::Output::SendProbe { ip, to, permit })
+                }
                 Output::Report(reason) => tracing::warn!(
                     interface = %self.interface, %reason,
                     "cannot keep connections when their VIP moves"

@@ -75,11 +75,7 @@ impl HelloCodec {
             Output::SendHello { hello, to } => {
                 self.encode_hello(hello, *to, MULTICAST_GROUP, source)
             }
-            Output::SendProbe { ip: IpAddr::V4(ip), to } => {
-                let destination = to.unwrap_or(MacAddress::BROADCAST);
-                Some(ArpMessage::probe(*ip, source.mac).frame(destination).to_vec())
-            }
-            Output::SendProbe { ip: IpAddr::V6(ip), to } => Some(ndp::probe(*ip, source.mac, *to)),
+            Output::SendProbe { ip, to, .. } => Some(encode_probe(*ip, *to, source.mac)),
             Output::SendPing { from, ip, to, ttl } => {
                 let (ether_type, packet) = echo::request(*from, *ip, *ttl)?;
                 let header = Header { destination: *to, source: source.mac, ether_type };
@@ -109,6 +105,16 @@ impl HelloCodec {
             is_owner: hello.owned_count > 0,
         };
         Some(envelope.encode(&payload))
+    }
+}
+
+/// Encodes a probe for `ip` from `mac`, to the hardware address `to` or to all hosts.
+pub(super) fn encode_probe(ip: IpAddr, to: Option<MacAddress>, mac: MacAddress) -> Vec<u8> {
+    match ip {
+        IpAddr::V4(ip) => {
+            ArpMessage::probe(ip, mac).frame(to.unwrap_or(MacAddress::BROADCAST)).to_vec()
+        }
+        IpAddr::V6(ip) => ndp::probe(ip, mac, to),
     }
 }
 

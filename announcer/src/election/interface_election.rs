@@ -4,6 +4,7 @@ use crate::election::forwarder::ForwarderDriver;
 use crate::election::frame_codec::{DecodedFrame, FrameSource, HelloCodec, encode_request};
 use crate::election::metrics::HelloMetrics;
 use crate::election::socket::HelloSocket;
+use crate::net::packet_socket::SendFrameError;
 use announcer_core::election::frame::headers::{HelloFrame, MULTICAST_MAC};
 use announcer_core::election::report::ElectionReport;
 use announcer_core::election::unicast::UnicastPeers;
@@ -312,17 +313,24 @@ impl InterfaceElection {
             }
             match output {
                 Output::Report(event) => events.push(event),
-                output => self.send(now, &output, codec, metrics),
+                output => self.send(now, output, codec, metrics),
             }
         }
         events
     }
 
-    fn send(&mut self, now: Time, output: &Output, codec: &HelloCodec, metrics: &HelloMetrics) {
+    fn send(&mut self, now: Time, output: Output, codec: &HelloCodec, metrics: &HelloMetrics) {
         let (Some(socket), Some(source)) = (&self.socket, self.frame_source()) else { return };
-        let request = self.request_for_peer(output, source.mac);
-        let Some(frame) = request.or_else(|| codec.encode(output, source)) else { return };
-        let opened = match output {
+        let request = self.request_for_peer(&output, source.mac);
+        let Some(frame) = request.or_else(|| codec.encode(&output, source)) else { return };
+        if let Output::SendProbe { permit, .. } = output {
+            match socket.send_neighbor(&frame, permit) {
+                Ok(()) => metrics.count_probe(),
+                Err(error) => self.note_send_error(now, &error, metrics),
+            }
+            return;
+        }
+        let opened = match &output {
             Output::SendHello { hello, .. } if hello.owned_count > 0 => {
                 socket.keep_fence_open(hello.process_start)
             }
@@ -330,23 +338,26 @@ impl InterfaceElection {
         };
         let mut sent = socket.send(&frame).and(opened);
         // A network may drop multicast by the IP address, too. The frame above is for versions that receive no other.
-        if let (Output::SendHello { hello, to: Some(mac) }, Some(peers)) = (output, &self.unicast) {
+        if let (Output::SendHello { hello, to: Some(mac) }, Some(peers)) = (&output, &self.unicast)
+        {
             let to_peer = |ip| codec.encode_hello(hello, Some(*mac), ip, source);
             for frame in peers.addresses_at(*mac).filter_map(to_peer) {
                 sent = sent.and(socket.send(&frame));
             }
         }
         match sent {
-            Ok(()) => metrics.count_sent(output),
+            Ok(()) => metrics.count_sent(&output),
             // Not retried: the next hello follows soon.
-            Err(error) => {
-                metrics.send_errors.inc();
-                // A filter that drops hellos lets probes pass, so a success does not end the failure.
-                let before = self.logged.send_failed_at.replace(now);
-                if before.is_none_or(|at| now.since(at) >= SEND_FAILURE_PAUSE) {
-                    tracing::warn!(interface = %self.name, %error, "failed to send hello");
-                }
-            }
+            Err(error) => self.note_send_error(now, &error, metrics),
+        }
+    }
+
+    fn note_send_error(&mut self, now: Time, error: &SendFrameError, metrics: &HelloMetrics) {
+        metrics.send_errors.inc();
+        // A filter that drops hellos lets probes pass, so a success does not end the failure.
+        let before = self.logged.send_failed_at.replace(now);
+        if before.is_none_or(|at| now.since(at) >= SEND_FAILURE_PAUSE) {
+            tracing::warn!(interface = %self.name, %error, "failed to send hello");
         }
     }
 
@@ -354,7 +365,9 @@ impl InterfaceElection {
     fn request_for_peer(&self, output: &Output, mac: MacAddress) -> Option<Vec<u8>> {
         let InterfaceInput { state, forwarding, .. } = &self.interface_input;
         match output {
-            Output::SendProbe { ip, to } if self.unicast.is_some() && state.nodes.contains(ip) => {
+            Output::SendProbe { ip, to, .. }
+                if self.unicast.is_some() && state.nodes.contains(ip) =>
+            {
                 encode_request(*ip, *to, mac, forwarding.addresses)
             }
             _ => None,

@@ -203,4 +203,9 @@ impl HelloMetrics {
             Output::Report(_) => return,
         };
     }
+
+    /// Counts an ARP or NDP probe that was sent.
+    pub(super) fn count_probe(&self) {
+        self.probes.inc();
+    }
 }

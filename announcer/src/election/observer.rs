@@ -1,106 +1,133 @@
 //! Listens to hellos on an interface, and asks who answers for addresses, without taking part in the election.
 
-use crate::election::frame_codec::{DecodedFrame, FrameSource, HelloCodec};
+use crate::election::frame_codec::{DecodedFrame, HelloCodec, encode_probe};
 use crate::election::socket::HelloSocket;
+use announcer_core::address_probes::{AddressProbes, ProbeOptions};
 use announcer_core::doctor::SegmentFacts;
+use announcer_core::election::Input;
 use announcer_core::election::frame::HelloKey;
-use announcer_core::election::{Input, Output};
+use announcer_core::model::arp_budget::{ArpBudget, Permit, Purpose};
 use announcer_core::model::interface::Interface;
-use announcer_core::model::state::ownership::ProbeResults;
-use shared::clock::Clock;
+use shared::clock::{Clock, sleep_until};
 use std::collections::BTreeSet;
 use std::future::poll_fn;
-use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until};
-use types::address::Vip;
+use types::address::{MacAddress, Vip};
 
 /// Time to listen: nodes that own nothing send a hello every second.
 const LISTEN_TIME: Duration = Duration::from_millis(2_500);
-/// Probes for an address that nobody answers for; three, so that a lost frame does not matter.
-const PROBES: u32 = 3;
-/// Time between them.
-const PROBE_INTERVAL: Duration = Duration::from_millis(600);
-/// The same where the status of a Service waits for the result.
-const QUICK_PROBE_INTERVAL: Duration = Duration::from_millis(100);
-/// Limit of addresses that are asked for. More would be a burst that switches may drop.
+/// Time after which the addresses that have no result yet are left out.
+const MAX_PROBE_TIME: Duration = Duration::from_secs(7);
+/// Limit of the addresses that are asked for.
 const MAX_PROBED: usize = 200;
+/// Time for which a probe waits for answers.
+const PROBE_INTERVAL: Duration = Duration::from_millis(600);
 
-/// Listens on `interface` for some seconds, to hellos on `port`, and asks for `vips` by ARP and NDP.
-pub async fn observe_segment(
-    interface: &Interface,
-    port: u16,
-    key: Option<Arc<HelloKey>>,
-    vips: &BTreeSet<Vip>,
-) -> SegmentFacts {
-    observe(interface, HelloCodec { port, key }, vips, PROBE_INTERVAL, LISTEN_TIME).await
+/// A socket that sends probes, and receives their answers.
+pub(crate) struct ProbeSocket {
+    socket: HelloSocket,
+    codec: HelloCodec,
 }
 
-/// Asks quickly for the first of `vips`, and returns for each of those whether a host answers.
-pub async fn probe_addresses(interface: &Interface, vips: &BTreeSet<Vip>) -> ProbeResults {
-    let listen_time = QUICK_PROBE_INTERVAL * PROBES;
-    // Nothing is sent to port 0, so the socket gets no hellos.
-    let codec = HelloCodec { port: 0, key: None };
-    let facts = observe(interface, codec, vips, QUICK_PROBE_INTERVAL, listen_time).await;
-    if let Some(error) = &facts.error {
-        tracing::warn!(interface = %interface.name, error, "failed to probe addresses, assuming that no other host uses them");
+impl ProbeSocket {
+    /// Opens a socket on the interface with the kernel's `index`.
+    pub(crate) fn open(index: u32, clock: Clock) -> anyhow::Result<Self> {
+        // Nothing is sent to port 0, so the socket gets no hellos.
+        Self::with_hellos(index, HelloCodec { port: 0, key: None }, clock)
     }
-    facts.probed.iter().map(|vip| (*vip, facts.answers.contains_key(&vip.ip()))).collect()
+
+    fn with_hellos(index: u32, codec: HelloCodec, clock: Clock) -> anyhow::Result<Self> {
+        Ok(Self { socket: HelloSocket::open(index, codec.port, clock)?, codec })
+    }
+
+    /// Ready when a frame or an error is queued.
+    pub(crate) fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
+        self.socket.poll_readable(context)
+    }
+
+    /// Asks all hosts for `vip`, from `mac`.
+    pub(crate) fn send_probe(
+        &self,
+        vip: Vip,
+        mac: MacAddress,
+        permit: Permit,
+    ) -> anyhow::Result<()> {
+        Ok(self.socket.send_neighbor(&encode_probe(vip.ip(), None, mac), permit)?)
+    }
+
+    /// Returns the addresses that hosts have named as their own since the last call.
+    pub(crate) fn receive_answers(&mut self) -> anyhow::Result<Vec<Vip>> {
+        self.receive(drop)
+    }
+
+    /// The same, and passes each frame to `on_frame`.
+    fn receive(&mut self, mut on_frame: impl FnMut(DecodedFrame)) -> anyhow::Result<Vec<Vip>> {
+        let mut answers = Vec::new();
+        self.socket.receive_queued(|_, frame| {
+            let frame = self.codec.decode(frame);
+            if let DecodedFrame::Input(Input::NeighborReceived { ip, .. }) = frame {
+                answers.extend(Vip::new(ip));
+            }
+            on_frame(frame);
+        })?;
+        Ok(answers)
+    }
+}
+
+/// Listens on `interface` for some seconds, to hellos on `port`, and asks for `vips` by ARP and NDP.
+/// All users of the `budget` need the same `clock`.
+pub async fn observe_segment(
+    interface: &Interface,
+    (port, key): (u16, Option<Arc<HelloKey>>),
+    vips: &BTreeSet<Vip>,
+    budget: ArpBudget,
+    clock: Clock,
+) -> SegmentFacts {
+    // This process cannot see the budget of the announcer beside it. Under a cap it keeps to the share
+    // of checks, which an announcer at rest leaves unused.
+    let purpose = if budget.has_cap() { Purpose::Check } else { Purpose::NewAddress };
+    let options = ProbeOptions { interval: PROBE_INTERVAL, purpose, repeat_after: None };
+    let mut probes = AddressProbes::new(options, budget);
+    let probed = vips.iter().copied().take(MAX_PROBED).collect();
+    let mut facts = SegmentFacts { probed, ..SegmentFacts::default() };
+    probes.set_wanted(clock.now(), facts.probed.iter().map(|vip| (*vip, interface.index)));
+    match observe(interface, HelloCodec { port, key }, &mut probes, clock, &mut facts).await {
+        Ok(()) => facts.probed = probes.results().into_keys().collect(),
+        Err(error) => facts.error = Some(error.to_string()),
+    }
+    facts
 }
 
 async fn observe(
     interface: &Interface,
     codec: HelloCodec,
-    vips: &BTreeSet<Vip>,
-    probe_interval: Duration,
-    listen_time: Duration,
-) -> SegmentFacts {
-    let mut facts = SegmentFacts {
-        probed: vips.iter().copied().take(MAX_PROBED).collect(),
-        ..SegmentFacts::default()
-    };
-    let mut socket = match HelloSocket::open(interface.index, codec.port, Clock::start()) {
-        Ok(socket) => socket,
-        Err(error) => {
-            facts.error = Some(error.to_string());
-            return facts;
-        }
-    };
-    let start = Instant::now();
-    let mut rounds = 0;
+    probes: &mut AddressProbes,
+    clock: Clock,
+    facts: &mut SegmentFacts,
+) -> anyhow::Result<()> {
+    let mut socket = ProbeSocket::with_hellos(interface.index, codec, clock)?;
+    let mut listen_until = clock.now() + LISTEN_TIME;
+    let deadline = clock.now() + MAX_PROBE_TIME;
     loop {
-        tokio::select! {
-            () = poll_fn(|context| socket.poll_readable(context)) => {
-                let read = socket.receive_queued(|_, frame| record_frame(&mut facts, codec.decode(frame)));
-                if let Err(error) = read {
-                    facts.error = Some(error.to_string());
-                    return facts;
-                }
-            }
-            () = sleep_until(start + probe_interval * rounds), if rounds < PROBES => {
-                send_probes(&socket, interface, &codec, &facts);
-                rounds += 1;
-            }
-            () = sleep_until(start + listen_time) => return facts,
+        let answers = socket.receive(|frame| record_frame(facts, frame))?;
+        let now = clock.now();
+        for vip in answers {
+            probes.on_answer(now, interface.index, vip);
         }
-    }
-}
-
-/// Asks for all addresses that nobody has answered for yet.
-fn send_probes(
-    socket: &HelloSocket,
-    interface: &Interface,
-    codec: &HelloCodec,
-    facts: &SegmentFacts,
-) {
-    let Some(mac) = interface.mac else { return };
-    let source = FrameSource { mac, ip: Ipv4Addr::UNSPECIFIED };
-    for vip in facts.probed.iter().filter(|vip| !facts.answers.contains_key(&vip.ip())) {
-        let probe = Output::SendProbe { ip: vip.ip(), to: None };
-        if let Some(frame) = codec.encode(&probe, source) {
-            // A frame that the interface does not take now is sent again in the next round.
-            drop(socket.send(&frame));
+        probes.send_due(now, |vip, permit| {
+            // After the first answer, a second host may still answer.
+            listen_until = listen_until.max(now + PROBE_INTERVAL);
+            interface.mac.is_some_and(|mac| socket.send_probe(vip, mac, permit).is_ok())
+        });
+        let wake_at = probes.next_timeout().unwrap_or(listen_until).min(deadline);
+        if wake_at <= now {
+            return Ok(());
+        }
+        tokio::select! {
+            () = poll_fn(|context| socket.poll_readable(context)) => {}
+            () = sleep_until(Some(clock.instant(wake_at))) => {}
         }
     }
 }

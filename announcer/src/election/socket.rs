@@ -13,6 +13,7 @@ use crate::receive_time::RxClock;
 use announcer_core::election::frame::headers::{HELLO_TTL, MULTICAST_GROUP, MULTICAST_MAC};
 use announcer_core::fence::table::keepalive_frame;
 use announcer_core::kernel_features::KernelFeature;
+use announcer_core::model::arp_budget::Permit;
 use announcer_core::model::hello::BootId;
 use announcer_core::wire::echo::ECHO_TAG;
 use announcer_core::wire::ethernet::EtherType;
@@ -107,6 +108,11 @@ impl HelloSocket {
     /// Sends one Ethernet frame without blocking.
     pub(super) fn send(&self, frame: &[u8]) -> Result<(), SendFrameError> {
         self.socket.get_ref().send(frame)
+    }
+
+    /// The same for ARP and NDP.
+    pub(super) fn send_neighbor(&self, frame: &[u8], permit: Permit) -> Result<(), SendFrameError> {
+        self.socket.get_ref().send_neighbor(frame, permit)
     }
 }
 

@@ -4,6 +4,8 @@
 //! does not know where the network header begins on interfaces whose longest header is longer than 14 bytes: VLANs without
 //! hardware offload, as in most virtual machines, and some drivers. nftables would then look for IP and ARP in the wrong
 //! place, and the fence would never see a hello.
+//!
+//! ARP and NDP leave only through [`PacketSocket::send_neighbor`], which takes a permit of the budget.
 #![allow(
     unsafe_code,
     reason = "no safe crate builds the address of a packet socket, sets its options, reads the kernel's receive time, or waits for any descriptor"
@@ -11,14 +13,16 @@
 
 pub(crate) mod bpf;
 
+use announcer_core::model::arp_budget::Permit;
 use announcer_core::wire::ethernet::{self, EtherType};
+use announcer_core::wire::ndp;
 use socket2::{Domain, Protocol, SockAddr, SockAddrStorage, SockFilter, Socket, Type};
 use std::io;
 use std::os::fd::{AsRawFd, RawFd};
 use std::time::Duration;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
-use types::address::MacAddress;
+use types::address::{Family, MacAddress};
 
 /// A socket that sends frames on one interface, and receives those that its filter accepts.
 #[derive(Debug)]
@@ -114,12 +118,20 @@ impl PacketSocket {
     }
 
     /// Sends one Ethernet frame without blocking. Its source is the hardware address of the interface, whatever the frame
-    /// says.
+    /// says. ARP and NDP are refused.
     ///
     /// # Errors
     /// [`SendFrameError`]; the frame was not sent.
     pub fn send(&self, frame: &[u8]) -> Result<(), SendFrameError> {
         self.send_on(self.index, frame)
+    }
+
+    /// Like [`Self::send`], for one frame of ARP or NDP. It leaves on the interface of the `permit`.
+    ///
+    /// # Errors
+    /// [`SendFrameError`]; the frame was not sent.
+    pub fn send_neighbor(&self, frame: &[u8], permit: Permit) -> Result<(), SendFrameError> {
+        self.transmit(permit.index(), frame, Some(permit))
     }
 
     /// Gives the frames that are sent this priority (`SO_PRIORITY`).
@@ -132,9 +144,26 @@ impl PacketSocket {
 
     /// Like [`Self::send`], on the interface with the kernel's `index`.
     pub(crate) fn send_on(&self, index: u32, frame: &[u8]) -> Result<(), SendFrameError> {
+        self.transmit(index, frame, None)
+    }
+
+    fn transmit(
+        &self,
+        index: u32,
+        frame: &[u8],
+        permit: Option<Permit>,
+    ) -> Result<(), SendFrameError> {
         let other_error = |source| SendFrameError::Refused { index, length: frame.len(), source };
         let (header, packet) = ethernet::Header::decode(frame)
             .map_err(|error| other_error(io::Error::other(error)))?;
+        let budget_family = match header.ether_type {
+            EtherType::ARP => Some(Family::V4),
+            EtherType::IPV6 if ndp::is_ndp(packet) => Some(Family::V6),
+            _ => None,
+        };
+        if budget_family != permit.map(|permit| permit.family()) {
+            return Err(other_error(io::Error::other("the ARP budget has not permitted it")));
+        }
         let address = link_layer_address(index, header.ether_type, header.destination)
             .map_err(other_error)?;
         // A frame is sent whole or not at all, so the returned length is not needed.

@@ -8,6 +8,7 @@ use crate::net::packet_socket::{
     OpenPacketSocketError, PacketSocket, ReceiveFrameError, SendFrameError,
 };
 use announcer_core::dhcp::mac_translation::ANNOUNCEMENT_PRIORITY;
+use announcer_core::model::arp_budget::Permit;
 use announcer_core::model::interface::{AnnouncedVip, InterfaceName};
 use announcer_core::vip::announce_schedule::{
     AnnounceSchedule, Announcements, FrameKind, Input, Output,
@@ -167,12 +168,11 @@ impl Announcer {
                 Some(latest) => schedule.handle_input(now, Input::VipsChanged(latest)),
                 None => schedule.handle_timeout(now),
             };
-            for Output::Send { announced_vip, frame_kind } in outputs {
+            for Output::Send { announced_vip, frame_kind, permit } in outputs {
+                let frame = encode_announcement(&announced_vip, frame_kind);
                 if !may_announce() {
                     sender.metrics.suppressed.inc();
-                } else if sender
-                    .send(&announced_vip, &encode_announcement(&announced_vip, frame_kind))
-                {
+                } else if sender.send(&announced_vip, &frame, permit) {
                     on_sent(&announced_vip);
                 }
             }
@@ -252,9 +252,9 @@ impl AnnounceSender {
     }
 
     /// Sends a frame. Returns whether that succeeded.
-    fn send(&mut self, announced_vip: &AnnouncedVip, frame: &[u8]) -> bool {
+    fn send(&mut self, announced_vip: &AnnouncedVip, frame: &[u8], permit: Permit) -> bool {
         let label = FamilyLabel::for_vip(announced_vip);
-        let sent = self.try_send(announced_vip, frame);
+        let sent = self.try_send(announced_vip, frame, permit);
         match &sent {
             Ok(()) => {
                 self.metrics.frames_sent.get_or_create(&label).inc();
@@ -272,6 +272,7 @@ impl AnnounceSender {
         &mut self,
         announced_vip: &AnnouncedVip,
         frame: &[u8],
+        permit: Permit,
     ) -> Result<(), AnnounceError> {
         let socket = match self.sockets.entry(announced_vip.index) {
             std::collections::btree_map::Entry::Occupied(open) => open.into_mut(),
@@ -280,7 +281,7 @@ impl AnnounceSender {
                     .with_priority(ANNOUNCEMENT_PRIORITY)?,
             ),
         };
-        Ok(socket.send(frame)?)
+        Ok(socket.send_neighbor(frame, permit)?)
     }
 
     /// Logs each kind of error once per interface, until all VIPs on it work again.

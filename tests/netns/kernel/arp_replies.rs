@@ -6,14 +6,17 @@
 use announcer::net::packet_socket::{PacketSocket, SendFrameError};
 use announcer_core::election::frame::BOOT_ID_OFFSET;
 use announcer_core::fence::table::HelloMatch;
+use announcer_core::model::arp_budget::{ArpBudget, Permit, Purpose};
 use announcer_core::model::hello::BootId;
 use announcer_core::wire::arp::{ArpMessage, Operation};
 use announcer_core::wire::ethernet::{EtherType, Header};
+use announcer_core::wire::ndp::is_ndp;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::process::Stdio;
 use tests::netns::{Capture, Frame, Namespace, Segment};
-use types::address::MacAddress;
+use types::address::{Family, MacAddress};
+use types::state_machine::Time;
 
 pub(crate) const NODE_MAC: MacAddress = MacAddress::new([2, 0, 0, 0, 0, 1]);
 pub(crate) const PEER_MAC: MacAddress = MacAddress::new([2, 0, 0, 0, 0, 2]);
@@ -35,8 +38,8 @@ pub(crate) const OURS: HelloMatch =
 /// The node, with [`VIPS`] on its link, and the one who asks.
 pub(crate) struct Questions {
     capture: Capture,
-    node_socket: PacketSocket,
-    peer_socket: PacketSocket,
+    node_socket: FrameSender,
+    peer_socket: FrameSender,
     pub(crate) segment: Segment,
 }
 
@@ -124,7 +127,7 @@ impl Questions {
 /// What the peer learns on a second cable, the `eth1` of both.
 pub(crate) struct SecondInterface {
     capture: Capture,
-    peer_socket: PacketSocket,
+    peer_socket: FrameSender,
 }
 
 impl SecondInterface {
@@ -160,10 +163,34 @@ pub(crate) fn nft(namespace: &Namespace, arguments: &str) -> String {
     String::from_utf8(ran.stdout).expect("nft writes text")
 }
 
+/// Sends any number of frames of any kind.
+pub(crate) struct FrameSender {
+    socket: PacketSocket,
+    index: u32,
+}
+
+impl FrameSender {
+    pub(crate) fn send(&self, frame: &[u8]) -> Result<(), SendFrameError> {
+        let (header, packet) = Header::decode(frame).unwrap();
+        let family = match header.ether_type {
+            EtherType::ARP => Family::V4,
+            EtherType::IPV6 if is_ndp(packet) => Family::V6,
+            _ => return self.socket.send(frame),
+        };
+        self.socket.send_neighbor(frame, permit(self.index, family))
+    }
+}
+
+/// A permit from a budget of its own, for the interface `index`.
+pub(crate) fn permit(index: u32, family: Family) -> Permit {
+    ArpBudget::default().on_interface(index).take(Time::START, family, Purpose::Check).unwrap()
+}
+
 /// A socket that sends on `link` of `namespace`.
-pub(crate) fn socket(namespace: &Namespace, link: &str) -> PacketSocket {
+pub(crate) fn socket(namespace: &Namespace, link: &str) -> FrameSender {
     let index = namespace.index(link);
-    namespace.start(move || async move { PacketSocket::open(index) }).finish().unwrap()
+    let socket = namespace.start(move || async move { PacketSocket::open(index) }).finish();
+    FrameSender { socket: socket.unwrap(), index }
 }
 
 fn is_answer(frame: &Frame, ip: IpAddr) -> bool {

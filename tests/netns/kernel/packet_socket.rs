@@ -1,16 +1,17 @@
 //! What a packet socket that listens gets from the kernel, and what it leaves as it was.
 
-use crate::kernel::arp_replies::{NODE_MAC, PEER_MAC, socket};
+use crate::kernel::arp_replies::{NODE_MAC, PEER_MAC, permit, socket};
 use announcer::net::packet_socket::{
     PacketSocket, ReceiveFrameError, ReceivedFrame, SendFrameError,
 };
 use announcer_core::election::frame::headers::MULTICAST_MAC;
 use announcer_core::wire::arp::ArpMessage;
+use announcer_core::wire::ndp::unsolicited_advertisement;
 use socket2::SockFilter;
 use std::net::Ipv4Addr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tests::netns::{Namespace, Segment, eventually};
-use types::address::MacAddress;
+use types::address::{Family, MacAddress};
 
 const VIP: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 7);
 
@@ -65,11 +66,29 @@ fn own_frames_are_not_received() {
     let segment = Segment::make();
     let listening = listen(&segment.node, &[]);
     let (node, peer) = (socket(&segment.node, "eth0"), socket(&segment.peer, "eth0"));
-    listening.send(&announcement(NODE_MAC)).unwrap();
+    let permit = permit(segment.node.index("eth0"), Family::V4);
+    listening.send_neighbor(&announcement(NODE_MAC), permit).unwrap();
     node.send(&announcement(NODE_MAC)).unwrap();
     peer.send(&announcement(PEER_MAC)).unwrap();
     assert_eq!(next(&listening).0, announcement(PEER_MAC));
     assert_eq!(listening.receive(&mut [0; 2_048]).unwrap(), None);
+}
+
+#[test]
+fn arp_and_ndp_leave_only_with_a_permit_of_their_interface_and_family() {
+    let segment = Segment::make();
+    let (node, peer) = (listen(&segment.node, &[]), listen(&segment.peer, &[]));
+    let index = segment.node.index("eth0");
+    let arp = ArpMessage::probe(VIP, NODE_MAC).frame(MacAddress::BROADCAST).to_vec();
+    let ndp = unsolicited_advertisement("fd00::7".parse().unwrap(), NODE_MAC).to_vec();
+    for (frame, family, other) in [(arp, Family::V4, Family::V6), (ndp, Family::V6, Family::V4)] {
+        node.send(&frame).unwrap_err();
+        node.send_neighbor(&frame, permit(index, other)).unwrap_err();
+        // As from a state machine that was never given the budget of its interface.
+        node.send_neighbor(&frame, permit(0, family)).unwrap_err();
+    }
+    node.send_neighbor(&announcement(NODE_MAC), permit(index, Family::V4)).unwrap();
+    assert_eq!(next(&peer).0, announcement(NODE_MAC));
 }
 
 #[test]
@@ -107,11 +126,12 @@ fn link_down_is_reported_once_and_reception_resumes() {
 fn deleted_link_is_reported_once_and_fails_sends() {
     let segment = Segment::make();
     let listening = listen(&segment.node, &[MULTICAST_MAC]);
+    let permit = permit(segment.node.index("eth0"), Family::V4);
     segment.node.ip("link delete eth0");
     let told = listening.receive(&mut [0; 64]).unwrap_err();
     assert!(matches!(told, ReceiveFrameError::InterfaceDown { .. }), "{told}");
     assert_eq!(listening.receive(&mut [0; 64]).unwrap(), None);
-    let refused = listening.send(&announcement(NODE_MAC)).unwrap_err();
+    let refused = listening.send_neighbor(&announcement(NODE_MAC), permit).unwrap_err();
     assert!(matches!(refused, SendFrameError::InterfaceGone { .. }), "{refused}");
 }
 

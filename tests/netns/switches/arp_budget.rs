@@ -3,17 +3,25 @@
 use super::fixture::{
     MEMBERS, await_router_entries, next_owner, set_router_entries, settled_owner,
 };
+use crate::dhcp::fixture::{IPV4, expose, leased, record};
 use anyhow::{Context, Result, ensure};
+use serde_json::json;
 use std::net::IpAddr;
 use std::time::Duration;
-use tests::cluster::SOON;
+use tests::cluster::{LATER, SOON};
+use tests::dhcp_servers::DhcpServer;
 use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::BareSegment;
 use tests::peers::VIP;
+use tests::process::run;
 use tests::segment::arp_counter::{ArpCounter, SentFrames, busiest_second};
+use tests::segment::frame::{Frame, Message};
 
 /// ARP inspection shuts a port at more than 15 by default.
 const QUIET: usize = 14;
+/// The cap that the manual recommends for it.
+const CAP: usize = 12;
+const WITH_CAP: &[(&str, &str)] = &[("vip_arp_max_rate", "12")];
 /// Longer than the announcements of a move are repeated.
 const REPEATS: Duration = Duration::from_secs(12);
 /// Long enough for the others to miss a process that restarts.
@@ -144,11 +152,9 @@ async fn hundred_addresses_rest_and_move_within_the_budget() -> Result<()> {
 
 #[tokio::test]
 async fn hundred_addresses_reach_the_router_under_a_cap() -> Result<()> {
-    const CAP: usize = 12;
     let mut segment = BareSegment::with_slow_hellos(3).await?;
     let mut counter = ArpCounter::start(&segment).await?;
-    let cap = CAP.to_string();
-    let addresses = start(&mut segment, 100, &[("vip_arp_max_rate", cap.as_str())]).await?;
+    let addresses = start(&mut segment, 100, WITH_CAP).await?;
     let first = settled_owner(&segment, &addresses).await?;
     ensure_within(&counter.listen(REPEATS).await?, "start", |_| CAP)?;
 
@@ -160,4 +166,88 @@ async fn hundred_addresses_reach_the_router_under_a_cap() -> Result<()> {
     let needed = frames_until_announced(&sent, &second, &addresses)?;
     ensure!(needed <= 15 * CAP, "it took {needed} frames, more than the cap allows in 15 s");
     ensure_within(&sent, "pulled cable", |_| CAP)
+}
+
+/// Returns the probes for `address` that any node has sent.
+fn probes_for(sent: &SentFrames, address: IpAddr) -> impl Iterator<Item = &Frame> {
+    sent.values().flatten().filter(move |frame| {
+        matches!(frame.message, Message::Arp { sender, target, .. } if sender.is_unspecified() && target == address)
+    })
+}
+
+#[tokio::test]
+async fn services_without_pods_get_all_their_probes_under_a_cap() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
+    let running = start(&mut segment, 1, WITH_CAP).await?;
+    settled_owner(&segment, &running).await?;
+    let mut counter = ArpCounter::start(&segment).await?;
+    let addresses: Vec<_> = (110..120).map(ipv4).collect();
+    let mut services = Vec::new();
+    for (number, address) in addresses.iter().enumerate() {
+        services
+            .push(segment.create_service(&format!("new{number}"), &[*address], &json!({})).await?);
+    }
+    for service in &services {
+        service.addresses_within(LATER).await?;
+    }
+    let sent = counter.listen(Duration::ZERO).await?;
+    for address in addresses {
+        let count = probes_for(&sent, address).count();
+        ensure!(count >= 3, "{address} is in a status after {count} probes");
+    }
+    ensure_within(&sent, "ten new Services", |_| CAP)
+}
+
+#[tokio::test]
+async fn dhcp_leases_begin_and_outlast_a_shutdown_under_a_cap() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
+    let _server = DhcpServer::dnsmasq(&segment, 150..=170, "--no-ping").await?;
+    let running = start(&mut segment, 1, WITH_CAP).await?;
+    let owner = settled_owner(&segment, &running).await?;
+    let mut counter = ArpCounter::start(&segment).await?;
+    let mut services =
+        vec![expose(&segment, "preset", IPV4, &[("hwaddr", "02:00:00:00:77:01")]).await?];
+    for number in 0..5 {
+        services.push(expose(&segment, &format!("leased{number}"), IPV4, &[]).await?);
+    }
+    let (mut addresses, mut macs) = (Vec::new(), Vec::new());
+    for service in &services {
+        addresses.extend(leased(service, 1).await?);
+        let mac = record(service).await?.mac.to_string();
+        counter.add_mac(&owner, mac.clone());
+        macs.push(mac);
+    }
+    ensure!(settled_owner(&segment, &addresses).await? == owner);
+    let announcer = segment.announcer(&owner)?;
+    announcer.signal("TERM").await?;
+    announcer.ended(SOON).await?;
+
+    let sent = counter.listen(Duration::ZERO).await?;
+    let node_mac = segment.mac(&owner).await?;
+    for (address, mac) in addresses.into_iter().zip(macs) {
+        let count = probes_for(&sent, address).filter(|frame| frame.mac() == mac).count();
+        ensure!(count >= 3, "the offer of {address} got {count} probes");
+        let last = sent.values().flatten().rev().find_map(|frame| frame.speaks_for(address));
+        ensure!(last.as_ref() == Some(&node_mac), "{address} was left at {last:?}");
+    }
+    ensure_within(&sent, "six leases", |_| CAP)
+}
+
+#[tokio::test]
+async fn doctor_leaves_half_of_a_cap_to_the_announcer() -> Result<()> {
+    let segment = BareSegment::with_slow_hellos(3).await?;
+    for number in 100..110 {
+        segment.expose(&format!("web{number}"), &[ipv4(number)], segment.nodes()).await?;
+    }
+    let mut counter = ArpCounter::start(&segment).await?;
+    let report = run(segment.subcommand("n1", "doctor", WITH_CAP)?).await?.stdout;
+    let mut sent = counter.listen(Duration::ZERO).await?;
+    ensure!(probes_for(&sent, ipv4(100)).count() == 3, "{report}\n{sent:?}");
+    // The kernel asks for the API server by itself.
+    for frames in sent.values_mut() {
+        frames.retain(
+            |frame| matches!(frame.message, Message::Arp { sender, .. } if sender.is_unspecified()),
+        );
+    }
+    ensure_within(&sent, "doctor", |_| CAP / 2)
 }

@@ -26,7 +26,7 @@ impl Run {
         (self.now, who, std::mem::discriminant(output)).hash(hasher);
         match output {
             Output::SendHello { hello, to } => (frame::encode(hello, None).ok(), to).hash(hasher),
-            Output::SendProbe { ip, to } => (ip, to).hash(hasher),
+            Output::SendProbe { ip, to, .. } => (ip, to).hash(hasher),
             Output::SendPing { from, ip, to, ttl } => (from, ip, to, ttl).hash(hasher),
             Output::Report(event) => event.hash(hasher),
         }

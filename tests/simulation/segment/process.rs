@@ -340,7 +340,7 @@ impl Run {
                     self.renew_fence(who, &hello);
                     self.send(who, to, Said::Hello(hello));
                 }
-                Output::SendProbe { ip, to } => {
+                Output::SendProbe { ip, to, .. } => {
                     self.note(|| format!("n{who} asks for {ip} {to:?}"));
                     self.check_budget(who, ip);
                     self.send(who, to, Said::Ask(ip));

@@ -168,7 +168,7 @@ impl Run {
             *alarm = Some(at);
             self.queue.plan(at, SimEvent::Announces(who));
         }
-        for Output::Send { announced_vip, frame_kind } in outputs {
+        for Output::Send { announced_vip, frame_kind, .. } in outputs {
             let ip = announced_vip.vip.ip();
             self.note(|| format!("n{who} announces {ip} {frame_kind:?}"));
             self.check_budget(who, ip);

@@ -18,7 +18,7 @@ pub struct ArpCounter {
     lan: Lan,
     capture: Capture,
     /// Hardware addresses by node.
-    macs: BTreeMap<String, String>,
+    macs: BTreeMap<String, Vec<String>>,
     counted_until: Duration,
 }
 
@@ -33,10 +33,15 @@ impl ArpCounter {
     pub async fn start(lan: &Lan) -> Result<Self> {
         let mut macs = BTreeMap::new();
         for node in lan.nodes() {
-            macs.insert(node.clone(), lan.mac(node).await?);
+            macs.insert(node.clone(), vec![lan.mac(node).await?]);
         }
         let capture = Capture::at_switch(lan).await?;
         Ok(Self { lan: lan.clone(), capture, macs, counted_until: Duration::ZERO })
+    }
+
+    /// Counts the frames from `mac`, such as that of a macvlan, for `node`; also those that were sent already.
+    pub fn add_mac(&mut self, node: &str, mac: String) {
+        self.macs.entry(node.to_owned()).or_default().push(mac);
     }
 
     /// Listens for `time` more, and returns the frames since the last call.
@@ -57,8 +62,8 @@ impl ArpCounter {
         frames.retain(|frame| frame.at < end && matches!(frame.message, Message::Arp { .. }));
         frames.sort_by_key(|frame| frame.at);
         let mut sent = SentFrames::new();
-        for (node, mac) in &self.macs {
-            let own = frames.iter().filter(|frame| frame.mac() == *mac);
+        for (node, macs) in &self.macs {
+            let own = frames.iter().filter(|frame| macs.contains(&frame.mac()));
             sent.insert(node.clone(), own.cloned().collect());
         }
         Ok(sent)

@@ -11,6 +11,7 @@
 
 use crate::dhcp::frames::Outgoing;
 use crate::dhcp::{ClientMessage, Grant, MessageKind, Reply, Server};
+use crate::model::arp_budget::{ArpBudget, Purpose};
 use std::time::Duration;
 use types::address::{Family, MacAddress, Vip};
 use types::backoff::Backoff;
@@ -115,6 +116,8 @@ pub enum Input {
     Replied(Server, Reply, Option<AddressUser>),
     /// Another host has answered for the address that is being probed.
     ProbeAnswered(MacAddress),
+    /// The interface has not taken the last probe.
+    ProbeNotSent,
     /// The address that is being probed was announced with the client's own hardware address, so by another node.
     AnnouncedByPeer,
     /// Another host keeps answering for the leased address.
@@ -170,6 +173,7 @@ pub struct Client {
     restarts: u32,
     conflicts: u32,
     random: u64,
+    budget: ArpBudget,
 }
 
 impl Client {
@@ -207,6 +211,7 @@ impl Client {
             restarts: 0,
             conflicts: 0,
             random: seed,
+            budget: ArpBudget::default(),
         };
         let at = if family == Family::V6 {
             at + client.random_delay_up_to(MAX_FIRST_DELAY_V6)
@@ -219,6 +224,11 @@ impl Client {
             client.discover(at);
         }
         client
+    }
+
+    /// Lets probes count against the `budget` that the other senders on the interface use.
+    pub fn share_budget(&mut self, budget: ArpBudget) {
+        self.budget = budget;
     }
 
     /// Returns the lease whose address may be used.
@@ -540,6 +550,14 @@ impl Client {
             }
             return None;
         }
+        let permit = match self.budget.take(now, self.family, Purpose::NewAddress) {
+            Ok(permit) => permit,
+            Err(retry_at) => {
+                probing.next_at = retry_at;
+                self.state = State::Probing(probing);
+                return None;
+            }
+        };
         probing.sent += 1;
         probing.next_at = now
             + match (probing.sent, probing.answered_by) {
@@ -547,7 +565,7 @@ impl Client {
                 (_, None) => LAST_PROBE_TIMEOUT,
                 (_, Some(_)) => ANNOUNCEMENT_TIMEOUT,
             };
-        let probe = Outgoing::Probe(probing.lease.address.ip());
+        let probe = Outgoing::Probe(probing.lease.address.ip(), permit);
         self.state = State::Probing(probing);
         Some(probe)
     }
@@ -607,6 +625,10 @@ impl StateMachine for Client {
                 if probing.answered_by.replace(mac).is_none() && probing.sent == PROBE_NUM {
                     probing.next_at = now + ANNOUNCEMENT_TIMEOUT;
                 }
+                self.state = State::Probing(probing);
+            }
+            (Input::ProbeNotSent, State::Probing(mut probing)) => {
+                probing.sent = probing.sent.saturating_sub(1);
                 self.state = State::Probing(probing);
             }
             (Input::AnnouncedByPeer, State::Probing(probing)) => self.bind(probing.lease),

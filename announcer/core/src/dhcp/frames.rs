@@ -3,6 +3,7 @@
 
 use crate::dhcp::plan::ClientSpec;
 use crate::dhcp::{ClientMessage, MessageKind, ServerMessage, v4, v6};
+use crate::model::arp_budget::Permit;
 use crate::wire::arp::ArpMessage;
 use crate::wire::ethernet::{EtherType, Header};
 use crate::wire::ndp::{self, NdpMessage, NeighborAdvertisement};
@@ -14,25 +15,27 @@ use types::address::{Family, MacAddress};
 pub const CLIENT_PORT_V4: u16 = 68;
 /// UDP port of DHCPv6 clients.
 pub const CLIENT_PORT_V6: u16 = 546;
-const SERVER_PORT_V4: u16 = 67;
+pub(super) const SERVER_PORT_V4: u16 = 67;
 const SERVER_PORT_V6: u16 = 547;
 /// All_DHCP_Relay_Agents_and_Servers (RFC 8415 section 7.1).
 const ALL_SERVERS: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 1, 2);
 const TTL: u8 = 64;
 
 /// A frame to send.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub enum Outgoing {
     /// A message to servers.
     Message(ClientMessage),
     /// The question whether a host has this address.
-    Probe(IpAddr),
+    Probe(IpAddr, Permit),
     /// The answer to a server that looks for the link-local address of the client.
     Advertisement {
         /// Address of the server.
         to: Ipv6Addr,
         /// Its hardware address.
         mac: MacAddress,
+        /// From the ARP budget.
+        permit: Permit,
     },
 }
 
@@ -87,8 +90,8 @@ impl Outgoing {
     pub fn encode(&self, spec: &ClientSpec, source: MacAddress) -> Option<Vec<u8>> {
         let link_local = link_local_address(spec.mac);
         let (destination, ether_type, packet) = match self {
-            Self::Probe(ip) => return Some(probe(*ip, source)),
-            Self::Advertisement { to, mac } => {
+            Self::Probe(ip, _) => return Some(probe(*ip, source)),
+            Self::Advertisement { to, mac, .. } => {
                 let advertisement = NeighborAdvertisement {
                     source: link_local,
                     destination: *to,

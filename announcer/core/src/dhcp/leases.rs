@@ -8,12 +8,14 @@
 
 use crate::dhcp::client::{self, AddressUser, Client, DECLINE_PAUSE, Lease, Problem, Start};
 use crate::dhcp::frames::{Incoming, Outgoing, link_local_address};
+use crate::dhcp::host_probes::HostProbes;
 use crate::dhcp::plan::{
     ClientSpec, DhcpPlan, LeaseProblem, LeaseStatus, LeaseStatuses, ParentInterface, WantedLease,
 };
 use crate::dhcp::record::{DhcpLeaseRecord, RecordedAddress};
 use crate::dhcp::{Reply, Server, ServerMessage, client_id, v4};
-use std::collections::BTreeMap;
+use crate::model::arp_budget::{ArpBudget, Permit, Purpose};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,8 +26,8 @@ use types::state_machine::{StateMachine, Time};
 
 /// Leases that begin at once. More, each within a second of the last, wait 1 to 10 s (RFC 2131 section 4.4.1).
 const MAX_IMMEDIATE_STARTS: u32 = 10;
-/// Time for which hosts may show that they have a preset hardware address.
-const MAC_CHECK_TIME: Duration = Duration::from_millis(200);
+/// Shortest time between two rounds of probes for preset hardware addresses.
+const MAC_CHECK_PAUSE: Duration = Duration::from_secs(1);
 /// Time until a hardware address that was in use is checked again.
 const MAC_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -50,15 +52,21 @@ pub enum Input {
     Received(u32, Incoming),
     /// The election has found that this host keeps answering for an address.
     ConflictFound(IpAddr, MacAddress),
+    /// The entries that the kernel's ARP table has for the interface with this index.
+    ArpTableRead(u32, Vec<(IpAddr, MacAddress)>),
+    /// The probe of this address has not left on the interface with this index, or on its macvlan.
+    ProbeNotSent(u32, IpAddr),
 }
 
 /// Output of [`Leases`].
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub enum Output {
     /// Send a frame for this lease.
     Send(MacAddress, Outgoing),
-    /// Probe all known hosts on this interface; their answers show which hardware addresses are in use.
-    ProbeHosts(ParentInterface),
+    /// Answer with [`Input::ArpTableRead`].
+    ReadArpTable(ParentInterface),
+    /// Probe a host on this interface; its answer shows which hardware address it has.
+    ProbeHost(ParentInterface, IpAddr, Permit),
 }
 
 /// What this node does for a lease.
@@ -68,8 +76,8 @@ enum Phase {
     Standby,
     /// Hosts are probed from this time on; the last check found this one with the hardware address.
     AwaitsMacCheck(Time, Option<IpAddr>),
-    /// Until this time, a host may show that it has the hardware address.
-    ChecksMac(Time),
+    /// Until the round of probes on its interface ends, a host may show that it has the hardware address.
+    ChecksMac,
     /// The interface is not up, with the error if there is one.
     AwaitsInterface(Option<String>),
     /// Its clients run.
@@ -90,6 +98,7 @@ pub struct DhcpLease {
     clients: Vec<(Family, Client)>,
     /// Clients that were stopped with an address that no record has. If no other client gets it again, they release it.
     interrupted: Vec<(Family, Client)>,
+    budget: ArpBudget,
 }
 
 /// Converts between the time of this process and Unix time, in which records are written.
@@ -148,7 +157,7 @@ impl ClientContext {
 }
 
 impl DhcpLease {
-    fn new(wanted: WantedLease) -> Self {
+    fn new(wanted: WantedLease, budget: ArpBudget) -> Self {
         let record = Arc::new(DhcpLeaseRecord::empty(&wanted.spec));
         Self {
             wanted,
@@ -158,6 +167,7 @@ impl DhcpLease {
             running: Vec::new(),
             clients: Vec::new(),
             interrupted: Vec::new(),
+            budget,
         }
     }
 
@@ -182,7 +192,7 @@ impl DhcpLease {
     /// Returns whether received frames matter.
     #[must_use]
     pub fn is_listening(&self) -> bool {
-        matches!(self.phase, Phase::ChecksMac(_))
+        self.phase == Phase::ChecksMac
             || self.clients.iter().any(|(_, client)| client.is_listening())
     }
 
@@ -322,7 +332,7 @@ impl DhcpLease {
             && (&old.families, &old.client_name, old.uses_node_mac, &old.macvlan, &old.network)
                 == (&new.families, &new.client_name, new.uses_node_mac, &new.macvlan, &new.network);
         if !wanted.is_holder && new.is_control_plane() {
-            *self = Self::new(wanted.clone());
+            *self = Self::new(wanted.clone(), self.budget.clone());
         } else if is_renamed || !is_same_client || !wanted.is_holder {
             self.stop_clients(Phase::Standby);
         }
@@ -463,6 +473,10 @@ impl DhcpLease {
         };
         let before = (client.lease().cloned(), is_refused(client));
         client.set_announced(self.wanted.announced.iter().any(|vip| vip.family() == family));
+        if let Ok(parent) = &self.wanted.parent {
+            // The switch sees the frames of a macvlan on the port of its parent.
+            client.share_budget(self.budget.on_interface(parent.index));
+        }
         let frames = match input {
             Some(input) => client.handle_input(now, input),
             None => client.handle_timeout(now),
@@ -519,7 +533,7 @@ impl DhcpLease {
         plan: &DhcpPlan,
     ) -> Option<client::Input> {
         let spec = &self.wanted.spec;
-        if mac == spec.mac && matches!(self.phase, Phase::ChecksMac(_)) {
+        if mac == spec.mac && self.phase == Phase::ChecksMac {
             // The former holder, which may be a kube-vip, has these with good reason.
             let is_own = self.record.addresses.values().any(|recorded| recorded.address.ip() == ip)
                 || ip == link_local_address(mac);
@@ -537,7 +551,7 @@ impl DhcpLease {
 
     fn next_timeout(&self) -> Option<Time> {
         let phase = match self.phase {
-            Phase::AwaitsMacCheck(at, _) | Phase::ChecksMac(at) => Some(at),
+            Phase::AwaitsMacCheck(at, _) => Some(at),
             Phase::Releasing(until) if !self.is_listening() => Some(until),
             _ => None,
         };
@@ -641,6 +655,9 @@ pub struct Leases {
     /// The last start of clients, and how many followed each other closely.
     recent_starts: (Time, u32),
     next_mac_check_at: Time,
+    /// The rounds that check preset hardware addresses.
+    host_probes: BTreeMap<ParentInterface, HostProbes>,
+    budget: ArpBudget,
     /// Client names of leases that have left the plan, with the time until which their holders may still release them.
     ending_names: BTreeMap<String, Time>,
 }
@@ -652,6 +669,11 @@ impl Leases {
         let shared =
             ClientContext { attempts_until_problem, random: seed, ..ClientContext::default() };
         Self { shared, ..Self::default() }
+    }
+
+    /// Lets ARP and NDP count against the `budget` of the process. It has to be called before the first plan.
+    pub fn share_budget(&mut self, budget: ArpBudget) {
+        self.budget = budget;
     }
 
     /// Tells the Unix time at `now`; it may jump. Leases that this node has obtained keep their length, those of other nodes
@@ -721,7 +743,10 @@ impl Leases {
             !lease.clients.is_empty()
         });
         for (mac, wanted) in &plan.leases {
-            let lease = self.by_mac.entry(*mac).or_insert_with(|| DhcpLease::new(wanted.clone()));
+            let lease = self
+                .by_mac
+                .entry(*mac)
+                .or_insert_with(|| DhcpLease::new(wanted.clone(), self.budget.clone()));
             outputs.extend(lease.update(now, wanted, &plan, self.shared));
         }
         self.plan = plan;
@@ -865,11 +890,107 @@ impl Leases {
                 let asked = leases.filter(|(own, lease)| {
                     lease.is_active() && link_local_address(**own) == target
                 });
-                asked
-                    .map(|(own, _)| Output::Send(*own, Outgoing::Advertisement { to: from, mac }))
-                    .collect()
+                let budget = self.budget.on_interface(index);
+                let mut outputs = Vec::new();
+                for (own, _) in asked {
+                    // Without an answer the server asks again.
+                    if let Ok(permit) = budget.take(now, Family::V6, Purpose::NewAddress) {
+                        outputs.push(Output::Send(
+                            *own,
+                            Outgoing::Advertisement { to: from, mac, permit },
+                        ));
+                    }
+                }
+                outputs
             }
         }
+    }
+
+    fn host_probes_on(&mut self, index: u32) -> Option<&mut HostProbes> {
+        let found = self.host_probes.iter_mut().find(|(parent, _)| parent.index == index);
+        found.map(|(_, probes)| probes)
+    }
+
+    /// Adds hosts from the ARP table to the round of probes. The budget is too small to ask all, so
+    /// only those are asked whose entry has the hardware address of a lease.
+    fn probe_neighbors(&mut self, now: Time, index: u32, mut entries: Vec<(IpAddr, MacAddress)>) {
+        entries.retain(|(_, mac)| {
+            self.by_mac.get(mac).is_some_and(|lease| lease.phase == Phase::ChecksMac)
+        });
+        if let Some(probes) = self.host_probes_on(index) {
+            probes.add(now, entries.into_iter().map(|(ip, _)| ip));
+        }
+    }
+
+    fn repeat_probe(&mut self, now: Time, index: u32, ip: IpAddr) -> Vec<Output> {
+        let mut leases = self.by_mac.values_mut();
+        if let Some(lease) =
+            leases.find(|lease| lease.is_on_interface(index) && lease.is_probing(ip))
+        {
+            let input = Some(client::Input::ProbeNotSent);
+            return lease.run_client(now, Family::of(ip), input, self.shared.clock);
+        }
+        if let Some(probes) = self.host_probes_on(index) {
+            probes.repeat(now, ip);
+        }
+        Vec::new()
+    }
+
+    /// Begins a round of probes for the leases that wait for the check of their hardware address.
+    fn begin_mac_checks(&mut self, now: Time) -> Vec<Output> {
+        let (mut parents, next_check_at) = (BTreeSet::new(), self.next_mac_check_at);
+        for lease in self.by_mac.values_mut() {
+            let (Phase::AwaitsMacCheck(at, _), Ok(parent)) =
+                (&mut lease.phase, &lease.wanted.parent)
+            else {
+                continue;
+            };
+            if now < *at {
+                continue;
+            }
+            if now < next_check_at {
+                // Leases that come one after the other share a round of probes.
+                *at = next_check_at;
+            } else if self.host_probes.contains_key(parent) {
+                // It has missed the answers of the round that runs.
+                *at = now + MAC_CHECK_PAUSE;
+            } else {
+                parents.insert(parent.clone());
+                lease.phase = Phase::ChecksMac;
+                self.next_mac_check_at = now + MAC_CHECK_PAUSE;
+            }
+        }
+        for parent in &parents {
+            let mut probes = HostProbes::new(now);
+            probes.add(now, self.plan.hosts.iter().copied());
+            self.host_probes.insert(parent.clone(), probes);
+        }
+        parents.into_iter().map(Output::ReadArpTable).collect()
+    }
+
+    /// Ends the rounds that are over, or that no lease waits for any more.
+    fn end_mac_checks(&mut self, now: Time) {
+        self.host_probes.retain(|parent, probes| {
+            let is_checked = |lease: &&mut DhcpLease| {
+                lease.phase == Phase::ChecksMac && lease.is_on_interface(parent.index)
+            };
+            let mut checked = self.by_mac.values_mut().filter(is_checked);
+            if !probes.has_ended(now) {
+                return checked.next().is_some();
+            }
+            checked.for_each(|lease| lease.phase = Phase::AwaitsInterface(None));
+            false
+        });
+    }
+
+    fn probe_hosts(&mut self, now: Time) -> Vec<Output> {
+        let mut outputs = Vec::new();
+        for (parent, probes) in &mut self.host_probes {
+            for (ip, permit) in probes.take_due(now, &self.budget.on_interface(parent.index)) {
+                outputs.push(Output::ProbeHost(parent.clone(), ip, permit));
+            }
+        }
+        outputs
     }
 }
 
@@ -882,6 +1003,11 @@ impl StateMachine for Leases {
             Input::Planned(plan) => self.set_plan(now, plan),
             Input::InterfaceChanged(mac, result) => self.on_interface_result(now, mac, result),
             Input::Received(index, frame) => self.receive(now, index, frame),
+            Input::ArpTableRead(index, entries) => {
+                self.probe_neighbors(now, index, entries);
+                self.probe_hosts(now)
+            }
+            Input::ProbeNotSent(index, ip) => self.repeat_probe(now, index, ip),
             Input::ConflictFound(ip, mac) => {
                 // For the control-plane address, the election reports other nodes as well.
                 let is_affected = |lease: &DhcpLease| {
@@ -906,7 +1032,7 @@ impl StateMachine for Leases {
 
     fn handle_timeout(&mut self, now: Time) -> Vec<Output> {
         self.end_releases(now);
-        let (mut outputs, next_check_at) = (Vec::new(), self.next_mac_check_at);
+        let mut outputs = Vec::new();
         for lease in self
             .by_mac
             .values_mut()
@@ -918,27 +1044,15 @@ impl StateMachine for Leases {
                     .flat_map(|family| lease.run_client(now, family, None, self.shared.clock)),
             );
             lease.running.retain(|running| now < running.expires_at);
-            match (&mut lease.phase, &lease.wanted.parent) {
-                // Leases that come one after the other share a round of probes.
-                (Phase::AwaitsMacCheck(at, _), _) if now < next_check_at => {
-                    *at = next_check_at.max(*at)
-                }
-                (Phase::AwaitsMacCheck(at, _), Ok(parent)) if *at <= now => {
-                    let probe = Output::ProbeHosts(parent.clone());
-                    outputs.extend((!outputs.contains(&probe)).then_some(probe));
-                    lease.phase = Phase::ChecksMac(now + MAC_CHECK_TIME);
-                    self.next_mac_check_at = now + Duration::from_secs(1);
-                }
-                (Phase::ChecksMac(until), _) if *until <= now => {
-                    lease.phase = Phase::AwaitsInterface(None)
-                }
-                _ => {}
-            }
         }
+        self.end_mac_checks(now);
+        outputs.extend(self.begin_mac_checks(now));
+        outputs.extend(self.probe_hosts(now));
         outputs
     }
 
     fn next_timeout(&self) -> Option<Time> {
-        self.by_mac.values().filter_map(DhcpLease::next_timeout).min()
+        let rounds = self.host_probes.values().map(HostProbes::next_timeout);
+        self.by_mac.values().filter_map(DhcpLease::next_timeout).chain(rounds).min()
     }
 }

@@ -6,7 +6,10 @@
 //!     set macs  { type ether_addr; flags timeout; }
 //!     map macs4 { typeof ip saddr : @ll,48,48; flags timeout; }
 //!     map macs6 { typeof ip6 saddr : @ll,48,48; flags timeout; }
-//!     chain ingress { ether daddr @macs meta pkttype set host }
+//!     chain ingress {
+//!       ether daddr @macs udp sport 67 udp dport 68 drop    # the packet socket has a copy
+//!       ether daddr @macs meta pkttype set host
+//!     }
 //!     chain egress {
 //!       # ARP, neighbor advertisements and solicitations from a VIP:
 //!       # the source of the frame and the hardware address in the message are set from the map
@@ -21,10 +24,11 @@
 //! Answers to probes keep the hardware address of the node: the election tells nodes apart by it. The table changes only frames
 //! that the fence lets pass, so it cannot give an address a second owner.
 
+use crate::dhcp::frames::{CLIENT_PORT_V4, SERVER_PORT_V4};
 use crate::wire::ethernet::EtherType;
 use crate::wire::nftables::rule::{
-    ARP_DADDR_IP, ARP_SADDR_ETHER, ARP_SADDR_IP, ETHER_DADDR, ETHER_SADDR, IP6_SADDR, META_IIFTYPE,
-    META_PKTTYPE, META_PRIORITY, ND_FLAGS, ND_LLADDR, Rule,
+    ARP_DADDR_IP, ARP_SADDR_ETHER, ARP_SADDR_IP, ETHER_DADDR, ETHER_SADDR, ETHER_TYPE, IP6_SADDR,
+    META_IIFTYPE, META_PKTTYPE, META_PRIORITY, ND_FLAGS, ND_LLADDR, Rule,
 };
 use crate::wire::nftables::uapi::{
     ARPHRD_ETHER, ND_NEIGHBOR_ADVERT, ND_NEIGHBOR_SOLICIT, NF_BR_PRE_ROUTING, PACKET_HOST,
@@ -75,13 +79,18 @@ pub fn install_batch(
         batch = batch.add_mac_map(map, &entries, lifetime);
     }
     // The first match is always true here; `nft list` needs it to name the fields of the header.
-    let accept = Rule::new()
-        .eq(META_IIFTYPE, ARPHRD_ETHER.to_ne_bytes())
-        .in_set(ETHER_DADDR, &MACS)
-        .set(META_PKTTYPE, [PACKET_HOST]);
+    let to_lease =
+        || Rule::new().eq(META_IIFTYPE, ARPHRD_ETHER.to_ne_bytes()).in_set(ETHER_DADDR, &MACS);
+    // An offer goes to an address that the node does not have yet. Its kernel would try to forward it,
+    // and ask for that address by ARP outside the budget.
+    let from_server = to_lease()
+        .eq(ETHER_TYPE, EtherType::IPV4.0.to_be_bytes())
+        .udp_ports(SERVER_PORT_V4, CLIENT_PORT_V4)
+        .drop();
+    let accept = to_lease().set(META_PKTTYPE, [PACKET_HOST]);
     batch = batch
         .add_device_chain(INGRESS, Hook::Ingress, name.interface())
-        .add_rules(INGRESS, [accept]);
+        .add_rules(INGRESS, [from_server, accept]);
     if !has_egress_hook {
         return batch;
     }

@@ -1,3 +1,5 @@
+mod arp_budget;
+
 use super::frames::{Incoming, Outgoing};
 use super::*;
 use crate::dhcp::plan::ClientSpec;

@@ -186,10 +186,10 @@ impl Peers {
             peer.ask_at = now + peer.interval() / 2;
             // ARP is preferred: a neighbor solicitation from `::` disturbs a host that is just configuring the address.
             if let Some(ip) = peer.hello.addresses.iter().next() {
-                if budget.take(now, Family::of(ip), Purpose::Failover).is_err() {
+                let Ok(permit) = budget.take(now, Family::of(ip), Purpose::Failover) else {
                     continue;
-                }
-                outputs.push(Output::AskKernel { ip, mac: peer.mac });
+                };
+                outputs.push(Output::AskKernel { ip, mac: peer.mac, permit });
             }
             peer.unanswered += 1;
         }

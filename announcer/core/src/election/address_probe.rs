@@ -367,10 +367,10 @@ impl AddressProbes {
         let moving = if now.since(moved_at) < BUDGET_WINDOW { 1 } else { count };
         while sent < MAX_PROBES_AT_ONCE
             && let Some(next) = self.unprobed.first_entry()
-            && budget.take(now, next.key().family(), Purpose::Repeat { moving }).is_ok()
+            && let Ok(permit) = budget.take(now, next.key().family(), Purpose::Repeat { moving })
         {
             let (vip, (group_id, role)) = next.remove_entry();
-            outputs.push(Output::SendProbe { ip: vip.ip(), to: None });
+            outputs.push(Output::SendProbe { ip: vip.ip(), to: None, permit });
             self.free.insert(vip, (group_id, role, now));
             sent += 1;
         }
@@ -460,11 +460,10 @@ impl AddressProbe {
 
     /// Returns the next probe of this round, unless it has to wait for the budget.
     fn next_probe(&mut self, now: Time, vip: Vip, context: ProbeContext<'_>) -> Option<Output> {
-        let ask = |to| Output::SendProbe { ip: vip.ip(), to };
         let (output, spacing) = match self.round {
-            Round::All => (ask(None), self.spacing),
-            Round::Host(mac) => (ask(Some(mac)), self.spacing),
-            Round::Nobody(_) => (ask(Some(NOBODY)), PING_SPACING),
+            Round::All => (self.ask(now, vip, None, context)?, self.spacing),
+            Round::Host(mac) => (self.ask(now, vip, Some(mac), context)?, self.spacing),
+            Round::Nobody(_) => (self.ask(now, vip, Some(NOBODY), context)?, PING_SPACING),
             Round::Ping(responder) => {
                 let Some(ping) = context.ping(vip, responder.mac()) else {
                     self.begin(Round::All, now);
@@ -475,6 +474,21 @@ impl AddressProbe {
                 (ping, spacing.max(self.spacing))
             }
         };
+        // Answers from before this probe do not count.
+        self.answered = None;
+        self.sent += 1;
+        self.next_probe_at = now + spacing;
+        Some(output)
+    }
+
+    /// Returns a probe for `vip`, or postpones it until the budget has room.
+    fn ask(
+        &mut self,
+        now: Time,
+        vip: Vip,
+        to: Option<MacAddress>,
+        context: ProbeContext<'_>,
+    ) -> Option<Output> {
         // An address in use is probed for ever, so it gets no frames of its own until an answer is missing.
         let seems_in_use = self.is_reported && (self.answered.is_some() || self.sent == 0);
         let purpose = if seems_in_use && !self.may_have_former_owner(now, context) {
@@ -482,17 +496,13 @@ impl AddressProbe {
         } else {
             Purpose::NewAddress
         };
-        if matches!(output, Output::SendProbe { .. })
-            && let Err(retry_at) = context.budget.take(now, vip.family(), purpose)
-        {
-            self.next_probe_at = retry_at;
-            return None;
+        match context.budget.take(now, vip.family(), purpose) {
+            Ok(permit) => Some(Output::SendProbe { ip: vip.ip(), to, permit }),
+            Err(retry_at) => {
+                self.next_probe_at = retry_at;
+                None
+            }
         }
-        // Answers from before this probe do not count.
-        self.answered = None;
-        self.sent += 1;
-        self.next_probe_at = now + spacing;
-        Some(output)
     }
 
     /// Begins the next round, by the answers to this one (E24). Returns whether the address is free instead.
@@ -796,7 +806,7 @@ mod tests {
             ),
             []
         );
-        assert_eq!(outputs, [Output::SendProbe { ip: vip.ip(), to: None }]);
+        assert!(matches!(outputs[..], [Output::SendProbe { ip, to: None, .. }] if ip == vip.ip()));
         let soon = Time::START + Duration::from_millis(1);
         assert_eq!(probes.on_late_answer(soon, vip, MAC), Some(GroupId(1)));
     }

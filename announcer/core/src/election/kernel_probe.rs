@@ -283,7 +283,7 @@ impl KernelProbe {
         };
         let purpose = if is_needed { Purpose::Failover } else { Purpose::Check };
         match budget.take(now, Family::of(ip), purpose) {
-            Ok(()) => outputs.push(Output::SendProbe { ip, to: Some(mac) }),
+            Ok(permit) => outputs.push(Output::SendProbe { ip, to: Some(mac), permit }),
             Err(retry_at) if is_needed => {
                 self.next_probe_at = retry_at.min(self.answer_cutoff);
                 return;

@@ -112,13 +112,16 @@ impl NodeMacs {
         }
         self.to_ask.retain(|ip| !self.nodes.contains_key(ip) && !self.gateways.contains_key(ip));
         let ip = *self.to_ask.front()?;
-        if let Err(retry_at) = budget.take(now, Family::of(ip), Purpose::Check) {
-            self.next_probe_at = retry_at;
-            return None;
-        }
+        let permit = match budget.take(now, Family::of(ip), Purpose::Check) {
+            Ok(permit) => permit,
+            Err(retry_at) => {
+                self.next_probe_at = retry_at;
+                return None;
+            }
+        };
         self.next_probe_at = now + ASK_SPACING;
         self.to_ask.pop_front();
-        Some(Output::SendProbe { ip, to: None })
+        Some(Output::SendProbe { ip, to: None, permit })
     }
 }
 

@@ -89,12 +89,12 @@ impl UnicastPeers {
             let mut silent = Vec::from_iter(silent);
             silent.sort_by_key(|(_, peer)| peer.asked_at);
             for (ip, peer) in silent {
-                let probe = Output::SendProbe { ip: *ip, to: None };
-                if !outputs.contains(&probe)
-                    && budget.take(now, Family::of(*ip), Purpose::Check).is_ok()
-                {
+                let is_asked = outputs.iter().any(|output| {
+                    matches!(output, Output::SendProbe { ip: asked, to: None, .. } if asked == ip)
+                });
+                if !is_asked && let Ok(permit) = budget.take(now, Family::of(*ip), Purpose::Check) {
                     peer.asked_at = Some(now);
-                    added.push(probe);
+                    added.push(Output::SendProbe { ip: *ip, to: None, permit });
                 }
             }
         }

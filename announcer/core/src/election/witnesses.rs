@@ -80,11 +80,13 @@ impl HelloElection {
             return;
         }
         let Some((ip, to)) = self.next_witness(now) else { return };
-        if let Err(retry_at) = self.budget.take(now, Family::of(ip), Purpose::Failover) {
-            self.witnesses.next_probe_at = Some(retry_at);
-            return;
+        match self.budget.take(now, Family::of(ip), Purpose::Failover) {
+            Ok(permit) => outputs.push(Output::SendProbe { ip, to, permit }),
+            Err(retry_at) => {
+                self.witnesses.next_probe_at = Some(retry_at);
+                return;
+            }
         }
-        outputs.push(Output::SendProbe { ip, to });
         self.witnesses.last_probe_at = now;
         self.witnesses.unanswered = self.witnesses.unanswered.saturating_add(1);
         if self.witnesses.unanswered < QUICK_WITNESS_PROBES {

@@ -380,10 +380,11 @@ impl Peers {
                 // The last ones, so that a link which is silent for a moment has the time to come back.
                 let is_needed = next_hop.unanswered_probes >= MAX_PROBES - MIN_PROBES;
                 let purpose = if is_needed { Purpose::Failover } else { Purpose::Check };
-                let may_send = budget.take(now, Family::of(ip), purpose).is_ok();
-                if may_send {
+                let permit = budget.take(now, Family::of(ip), purpose);
+                let may_send = permit.is_ok();
+                if let Ok(permit) = permit {
                     let to = peer.source.as_ref().map(|source| source.mac);
-                    outputs.push(Output::SendProbe { ip, to });
+                    outputs.push(Output::SendProbe { ip, to, permit });
                 }
                 if may_send || !is_needed {
                     let is_hello_overdue = now >= peer.hello_at + hello_interval * 3 / 2;

@@ -3,9 +3,12 @@
 //! A switch with ARP inspection shuts a port that sends more than 15 ARP frames in a second, and storm control drops broadcasts. So
 //! whoever wants to send a frame asks here first. A node sends 12 in any second, two more for each address that moves to it, and three
 //! more for each that is new.
+//!
+//! Packet sockets refuse ARP and NDP without a [`Permit`], and only the budget can make one.
 
+use crate::model::links::{InterfaceKind, Links};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use types::address::Family;
 use types::state_machine::Time;
@@ -35,6 +38,7 @@ pub enum Purpose {
     /// Any other probe of a host.
     Check,
     /// A probe of an address that waits to be installed. It takes three, and a few more while its former owner answers.
+    /// Also an answer that a DHCPv6 server needs in order to grant an address.
     NewAddress,
     /// The first announcement of an address on this node, or its first request to the router.
     FirstAnnouncement,
@@ -47,13 +51,56 @@ pub enum Purpose {
     Configured,
 }
 
+/// The right to send one frame at once. It cannot be copied, and sending uses it up.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Permit {
+    index: u32,
+    family: Family,
+}
+
+impl Permit {
+    /// Returns the kernel's index of the interface on which the frame leaves.
+    #[must_use]
+    pub const fn index(&self) -> u32 {
+        self.index
+    }
+
+    /// Returns whether it is for ARP or for NDP.
+    #[must_use]
+    pub const fn family(&self) -> Family {
+        self.family
+    }
+
+    /// Lets the frame leave on the macvlan `index`, whose parent has counted it.
+    #[must_use]
+    pub const fn on_macvlan(self, index: u32) -> Self {
+        Self { index, ..self }
+    }
+}
+
 /// The budget of one interface. Clones count together, because several threads send.
 #[derive(Debug, Clone, Default)]
 pub struct ArpBudget {
-    /// By interface index.
-    windows: Arc<Mutex<BTreeMap<(u32, Family), Window>>>,
+    shared: Arc<Mutex<Shared>>,
+    /// Zero until [`Self::on_interface`] is called. No interface has that index, so nothing can be sent then.
     index: u32,
     cap: Option<usize>,
+}
+
+/// What all clones have in common.
+#[derive(Debug, Default)]
+struct Shared {
+    /// By interface index.
+    windows: BTreeMap<(u32, Family), Window>,
+    /// The parent of each macvlan and ipvlan.
+    parents: BTreeMap<u32, u32>,
+}
+
+impl Shared {
+    /// Returns the interface that counts the frames of the interface `index`.
+    fn counting_index(&self, index: u32) -> u32 {
+        self.parents.get(&index).copied().unwrap_or(index)
+    }
 }
 
 impl ArpBudget {
@@ -69,21 +116,40 @@ impl ArpBudget {
         Self { index, ..self.clone() }
     }
 
-    pub(crate) const fn has_cap(&self) -> bool {
+    /// Lets the frames of the macvlans among `links` count for their parents: the switch sees them on the same port.
+    pub fn set_links(&self, links: &Links) {
+        let mut parents = BTreeMap::new();
+        for (index, link) in links {
+            if let InterfaceKind::MacvlanOf(parent) = link.kind {
+                parents.insert(*index, parent);
+            }
+        }
+        self.lock().parents = parents;
+    }
+
+    /// Returns whether `vip_arp_max_rate` is set.
+    #[must_use]
+    pub const fn has_cap(&self) -> bool {
         self.cap.is_some()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Shared> {
+        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts a frame if it may be sent at `now`.
     ///
     /// # Errors
     /// The frame must not be sent. The error is the time at which it is worth asking again.
-    pub fn take(&self, now: Time, family: Family, purpose: Purpose) -> Result<(), Time> {
-        let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
-        if !windows.contains_key(&(self.index, family)) {
+    pub fn take(&self, now: Time, family: Family, purpose: Purpose) -> Result<Permit, Time> {
+        let mut shared = self.lock();
+        let key = (shared.counting_index(self.index), family);
+        if !shared.windows.contains_key(&key) {
             // An interface that is made anew gets another index.
-            windows.retain(|_, window| window.all.back().is_some_and(|until| now < *until));
+            shared.windows.retain(|_, window| window.all.back().is_some_and(|until| now < *until));
         }
-        windows.entry((self.index, family)).or_default().take(now, purpose, self.cap)
+        shared.windows.entry(key).or_default().take(now, purpose, self.cap)?;
+        Ok(Permit { index: self.index, family })
     }
 
     /// Under a cap, holds back all frames that no failover waits for, so that the kernel can have the whole cap. Returns the time
@@ -92,10 +158,11 @@ impl ArpBudget {
         if !self.has_cap() {
             return Time::START;
         }
-        let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = self.lock();
+        let index = shared.counting_index(self.index);
         let mut free_at = now;
         for family in [Family::V4, Family::V6] {
-            let window = windows.entry((self.index, family)).or_default();
+            let window = shared.windows.entry((index, family)).or_default();
             window.held_until = now + BUDGET_WINDOW * 2;
             free_at = free_at.max(window.all.back().copied().unwrap_or(now));
         }
@@ -105,8 +172,7 @@ impl ArpBudget {
     /// Records that the frames which were permitted since `permitted_at` have left by `now`, and counts them from then on. A busy
     /// node sends late, and these frames would otherwise be in one second with those of the next window.
     pub fn mark_sent(&self, permitted_at: Time, now: Time) {
-        let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
-        for window in windows.values_mut() {
+        for window in self.lock().windows.values_mut() {
             for frames in [&mut window.all, &mut window.probes, &mut window.announcements] {
                 let newest_first = frames.iter_mut().rev();
                 for until in
@@ -186,6 +252,8 @@ impl Window {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::interface::{Interface, InterfaceName};
+    use crate::model::links::{KernelInterface, PortState};
 
     /// Returns how many of 1,000 frames are permitted.
     fn use_up(budget: &ArpBudget, now: Time, purpose: Purpose) -> usize {
@@ -224,8 +292,30 @@ mod tests {
         let (budget, now) = (ArpBudget::default(), Time::START);
         use_up(&budget.on_interface(2), now, Purpose::Failover);
         let take = |index, family| budget.on_interface(index).take(now, family, Purpose::Failover);
-        assert_eq!([take(3, Family::V4), take(2, Family::V6)], [Ok(()); 2]);
+        for (index, family) in [(3, Family::V4), (2, Family::V6)] {
+            assert_eq!(take(index, family), Ok(Permit { index, family }));
+        }
         assert_eq!(take(2, Family::V4), Err(now + BUDGET_WINDOW));
+    }
+
+    #[test]
+    fn macvlan_shares_the_budget_of_its_parent_and_a_vlan_has_its_own() {
+        let [parent, macvlan, vlan] = [2, 3, 4];
+        let link = |index, kind| {
+            let name = InterfaceName(format!("link{index}"));
+            let interface = Interface { name, index, mac: None, carrier: true };
+            let port = PortState::default();
+            (index, KernelInterface { interface, kind, is_up: true, master: None, port })
+        };
+        let (budget, now) = (ArpBudget::default(), Time::START);
+        budget.set_links(&Links::from([
+            link(macvlan, InterfaceKind::MacvlanOf(parent)),
+            link(vlan, InterfaceKind::ChildOf(parent)),
+        ]));
+        let permit = budget.on_interface(macvlan).take(now, Family::V4, Purpose::Failover);
+        assert_eq!(permit.map(|permit| permit.index()), Ok(macvlan));
+        let left = |index| use_up(&budget.on_interface(index), now, Purpose::Failover);
+        assert_eq!([parent, macvlan, vlan].map(left), [BASE_FRAMES - 1, 0, BASE_FRAMES]);
     }
 
     #[test]

@@ -33,8 +33,10 @@ pub enum InterfaceKind {
     Bond(BondMonitor),
     /// A bridge.
     Bridge,
-    /// A VLAN, macvlan or ipvlan on the interface with this index.
+    /// A VLAN on the interface with this index.
     ChildOf(u32),
+    /// A macvlan or ipvlan on the interface with this index.
+    MacvlanOf(u32),
     /// An interface to a pod or virtual machine on this host: veth, netkit, tap.
     Virtual,
     /// Any other.
@@ -123,9 +125,10 @@ pub(crate) fn is_host_link(links: &Links, link: &KernelInterface, has_subnet: bo
         InterfaceKind::Card | InterfaceKind::Bond(_) => link.is_up,
         // A bridge of pods alone may take its hardware address from one of their ports.
         InterfaceKind::Bridge => !directly_below(links, link).is_empty(),
-        InterfaceKind::ChildOf(_) | InterfaceKind::Virtual | InterfaceKind::Other => {
-            has_subnet || is_in_bond(links, link)
-        }
+        InterfaceKind::ChildOf(_)
+        | InterfaceKind::MacvlanOf(_)
+        | InterfaceKind::Virtual
+        | InterfaceKind::Other => has_subnet || is_in_bond(links, link),
     }
 }
 
@@ -158,7 +161,9 @@ fn directly_below<'a>(links: &'a Links, link: &KernelInterface) -> Vec<&'a Kerne
     let index = link.interface.index;
     let ports = links.values().filter(|port| port.master == Some(index));
     match link.kind {
-        InterfaceKind::ChildOf(parent) => Vec::from_iter(links.get(&parent)),
+        InterfaceKind::ChildOf(parent) | InterfaceKind::MacvlanOf(parent) => {
+            Vec::from_iter(links.get(&parent))
+        }
         InterfaceKind::Bond(_) => ports.collect(),
         InterfaceKind::Bridge => {
             let (virtual_ports, uplinks): (Vec<&KernelInterface>, Vec<_>) =

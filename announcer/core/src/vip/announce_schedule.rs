@@ -13,7 +13,7 @@
 //! [budget](crate::model::arp_budget) of its interface and for the [socket](crate::vip::rate_limiter), and the most urgent goes first.
 //! The interval of periodic announcements grows with the number of VIPs. They are sent in batches.
 
-use crate::model::arp_budget::{ArpBudget, Purpose};
+use crate::model::arp_budget::{ArpBudget, Permit, Purpose};
 use crate::model::config::ArpInterval;
 use crate::model::interface::AnnouncedVip;
 use crate::vip::rate_limiter::RateLimiter;
@@ -82,7 +82,7 @@ pub struct Announcements {
 }
 
 /// Output of [`AnnounceSchedule`].
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub enum Output {
     /// Send one frame.
     Send {
@@ -90,6 +90,8 @@ pub enum Output {
         announced_vip: AnnouncedVip,
         /// Type of the frame.
         frame_kind: FrameKind,
+        /// From the ARP budget.
+        permit: Permit,
     },
 }
 
@@ -298,11 +300,13 @@ impl AnnounceSchedule {
             let Some(QueueHead { priority, index, vip, .. }) = next else { break };
             let Some(interface) = self.interfaces.get_mut(&(index, vip.family())) else { break };
             let purpose = interface.purpose(priority, self.interval);
-            if let Err(retry_at) = self.budget.on_interface(index).take(now, vip.family(), purpose)
-            {
-                interface.queues.entry(priority).or_default().blocked_until = retry_at;
-                continue;
-            }
+            let permit = match self.budget.on_interface(index).take(now, vip.family(), purpose) {
+                Ok(permit) => permit,
+                Err(retry_at) => {
+                    interface.queues.entry(priority).or_default().blocked_until = retry_at;
+                    continue;
+                }
+            };
             self.rate_limiter.try_acquire(now);
             let Some(mut progress) = interface.remove(vip) else { break };
             let router = self.routers.get(&index).copied().filter(|_| vip.family() == Family::V4);
@@ -313,8 +317,8 @@ impl AnnounceSchedule {
                 (Priority::FirstToRouter, Some(_)) => FrameKind::Request,
                 _ => progress.next_frame,
             };
-            outputs
-                .push(Output::Send { announced_vip: progress.announced_vip.clone(), frame_kind });
+            let announced_vip = progress.announced_vip.clone();
+            outputs.push(Output::Send { announced_vip, frame_kind, permit });
             progress.advance(now, interval, router);
             interface.insert(progress);
         }

@@ -171,6 +171,12 @@ const ICMPV6: u8 = 58;
 /// A router would have decremented it, so 255 proves that the sender is on the segment (RFC 4861 section 11.2).
 const HOP_LIMIT: u8 = 255;
 
+/// Returns whether the IPv6 `packet` is one of the five messages of RFC 4861, valid or not.
+#[must_use]
+pub fn is_ndp(packet: &[u8]) -> bool {
+    packet.get(6) == Some(&ICMPV6) && matches!(packet.get(IPV6_HEADER_LENGTH), Some(133..=137))
+}
+
 /// Error of [`NdpMessage::decode`](NdpMessage::decode): not a valid neighbor solicitation or advertisement (RFC 4861
 /// sections 7.1.1 and 7.1.2).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

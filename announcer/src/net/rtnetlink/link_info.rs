@@ -37,8 +37,11 @@ pub(super) fn decode_kind(attributes: &[u8]) -> InterfaceKind {
         b"vlan\0" | b"macvlan\0" | b"ipvlan\0"
             if find(attributes, libc::IFLA_LINK_NETNSID).is_none() =>
         {
-            let parent = find_u32(attributes, libc::IFLA_LINK);
-            parent.map_or(InterfaceKind::Other, InterfaceKind::ChildOf)
+            match find_u32(attributes, libc::IFLA_LINK) {
+                Some(parent) if kind == b"vlan\0" => InterfaceKind::ChildOf(parent),
+                Some(parent) => InterfaceKind::MacvlanOf(parent),
+                None => InterfaceKind::Other,
+            }
         }
         _ => InterfaceKind::Other,
     }

@@ -73,7 +73,7 @@ fn link_kind_and_master_are_decoded() {
         (b"veth\0", InterfaceKind::Virtual),
         (b"tun\0", InterfaceKind::Virtual),
         (b"vlan\0", InterfaceKind::ChildOf(3)),
-        (b"macvlan\0", InterfaceKind::ChildOf(3)),
+        (b"macvlan\0", InterfaceKind::MacvlanOf(3)),
         (b"vxlan\0", InterfaceKind::Other),
     ];
     for (name, kind) in kinds {

@@ -231,7 +231,7 @@ fn new_address_is_probed_three_times_before_use() {
     while fixture.client.lease().is_none() {
         fixture.step();
     }
-    let [.., (a, Outgoing::Probe(_)), (b, Outgoing::Probe(_)), (c, Outgoing::Probe(_))] =
+    let [.., (a, Outgoing::Probe(..)), (b, Outgoing::Probe(..)), (c, Outgoing::Probe(..))] =
         fixture.sent[..]
     else {
         panic!("{:?}", fixture.sent)
@@ -307,4 +307,31 @@ fn address_announced_by_peer_is_not_declined() {
     fixture.input(Input::AnnouncedByPeer);
     fixture.run_until(100);
     assert!(fixture.client.lease().is_some() && fixture.times(Decline).is_empty());
+}
+
+/// Returns the number of probes that a client with a new address sends until it uses that.
+fn count_probes_until_bound(fixture: &mut Fixture) -> usize {
+    while fixture.client.lease().is_none() {
+        fixture.step();
+    }
+    fixture.sent.iter().filter(|(_, frame)| matches!(frame, Outgoing::Probe(..))).count()
+}
+
+#[test]
+fn probes_wait_for_the_budget() {
+    let mut fixture = Fixture::new(Family::V4, Start::New(None));
+    let budget = ArpBudget::new(Some(12));
+    while budget.take(fixture.now, Family::V4, Purpose::NewAddress).is_ok() {}
+    fixture.client.share_budget(budget);
+    fixture.grant();
+    assert!(!fixture.sent.iter().any(|(_, frame)| matches!(frame, Outgoing::Probe(..))));
+    assert_eq!(count_probes_until_bound(&mut fixture), 3);
+}
+
+#[test]
+fn probe_that_has_not_left_is_repeated() {
+    let mut fixture = Fixture::new(Family::V4, Start::New(None));
+    fixture.grant();
+    fixture.input(Input::ProbeNotSent);
+    assert_eq!(count_probes_until_bound(&mut fixture), 4);
 }

@@ -272,7 +272,7 @@ impl SimulatedNetwork {
                 }
             }
             Output::SendPing { .. } => panic!("these nodes have no address to ping from"),
-            Output::SendProbe { ip, to } => {
+            Output::SendProbe { ip, to, .. } => {
                 self.probes += 1;
                 let vip = Vip::new(ip).unwrap();
                 let is_plugged = self.nodes[from].is_plugged;

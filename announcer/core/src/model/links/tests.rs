@@ -115,7 +115,7 @@ fn other_macs_leave_out_pods_and_leases() {
     add(&mut links, veth_card, InterfaceKind::Virtual, None);
     add(&mut links, pod_bridge, InterfaceKind::Bridge, None);
     add(&mut links, pod, InterfaceKind::Virtual, Some(pod_bridge));
-    add(&mut links, lease, InterfaceKind::ChildOf(FIRST), None);
+    add(&mut links, lease, InterfaceKind::MacvlanOf(FIRST), None);
     let mut network = HostNetwork::default();
     for (index, ip, prefix_len) in [
         (veth_card, "192.0.2.12", 24),

@@ -55,7 +55,7 @@ fn record(sent: &mut Sent, now: Time, outputs: Vec<Output>) {
     sent.extend(
         outputs
             .into_iter()
-            .map(|Output::Send { announced_vip, frame_kind }| (now, announced_vip, frame_kind)),
+            .map(|Output::Send { announced_vip, frame_kind, .. }| (now, announced_vip, frame_kind)),
     );
 }
 
@@ -88,7 +88,7 @@ fn announce_for_a_minute(count: u32, cap: Option<usize>, router_back_at: Time) -
     let (mut schedule, mut sent, mut now) = (behind_router(cap), Sent::new(), at(0));
     let mut outputs = schedule.handle_input(now, vips_changed((0..count).map(ipv4_vip)));
     while now < at(60_000) {
-        for Output::Send { announced_vip, frame_kind } in &outputs {
+        for Output::Send { announced_vip, frame_kind, .. } in &outputs {
             if *frame_kind == FrameKind::RouterArpRequest(ROUTER) && now >= router_back_at {
                 let reply = Input::ReplyReceived { index: 2, from: ROUTER, vip: announced_vip.vip };
                 schedule.handle_input(now, reply);
