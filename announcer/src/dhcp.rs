@@ -175,7 +175,8 @@ impl Driver {
         }
     }
 
-    /// Returns an input if a probe has not left. Any other frame that fails is like one that is lost.
+    /// Returns an input if a probe has not left. Any other frame that fails is like one that is
+    /// lost.
     async fn send_for_lease(&mut self, mac: MacAddress, frame: Outgoing) -> Option<Input> {
         tracing::debug!(%mac, ?frame, "sending for DHCP lease");
         let lease = self.leases.all().get(&mac)?;

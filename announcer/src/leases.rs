@@ -439,8 +439,8 @@ impl LeaseMetrics {
         metrics
     }
 
-    /// Updates the gauges; `leases` has each Lease, and whether this node owns what it records. Other Leases
-    /// lose their series: each Service may have one of its own.
+    /// Updates the gauges; `leases` has each Lease, and whether this node owns what it records.
+    /// Other Leases lose their series: each Service may have one of its own.
     pub fn update<'a>(&mut self, leases: impl Iterator<Item = (&'a ObjectKey, bool)>) {
         let leases: BTreeMap<ObjectKey, bool> =
             leases.map(|(key, owned)| (key.clone(), owned)).collect();

@@ -1,5 +1,5 @@
-//! Checks the metrics table in docs/reference/metrics.md; `UPDATE=1` regenerates it. Also checks that series end
-//! with what they name.
+//! Checks the metrics table in docs/reference/metrics.md; `UPDATE=1` regenerates it. Also checks
+//! that series end with what they name.
 
 use announcer::admin::address_metrics::AddressMetrics;
 use announcer::balancer::metrics::BalancerMetrics;

@@ -63,7 +63,8 @@ fn open_icmp_socket(interface: &str, index: u32) -> io::Result<UdpSocket> {
     UdpSocket::from_std(OwnedFd::from(socket).into())
 }
 
-/// Asks routers and all other hosts to answer. A packet socket would have to choose the source address itself.
+/// Asks routers and all other hosts to answer. A packet socket would have to choose the source
+/// address itself.
 async fn solicit(
     socket: &UdpSocket,
     index: u32,

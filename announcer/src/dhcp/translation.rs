@@ -27,11 +27,13 @@ const ENTRY_LIFETIME: Duration = Duration::from_secs(65);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(20);
 /// Interval at which it is checked that no other program has removed a table.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Longest time for which a shutdown waits for the ARP budget, so that each VIP gets a first announcement.
+/// Longest time for which a shutdown waits for the ARP budget, so that each VIP gets a first
+/// announcement.
 const MAX_ANNOUNCE_TIME: Duration = Duration::from_millis(1_500);
 /// The same for the repeats.
 const MAX_REPEAT_TIME: Duration = Duration::from_millis(200);
-/// Time for which frames to the hardware address of a lease are still accepted after the last announcement.
+/// Time for which frames to the hardware address of a lease are still accepted after the last
+/// announcement.
 const LAST_FRAMES_TIME: Duration = Duration::from_millis(50);
 
 /// The tables of all interfaces.

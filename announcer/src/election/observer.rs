@@ -85,8 +85,8 @@ pub async fn observe_segment(
     budget: ArpBudget,
     clock: Clock,
 ) -> SegmentFacts {
-    // This process cannot see the budget of the announcer beside it. Under a cap it keeps to the share
-    // of checks, which an announcer at rest leaves unused.
+    // This process cannot see the budget of the announcer beside it. Under a cap it keeps to the
+    // share of checks, which an announcer at rest leaves unused.
     let purpose = if budget.has_cap() { Purpose::Check } else { Purpose::NewAddress };
     let options = ProbeOptions { interval: PROBE_INTERVAL, purpose, repeat_after: None };
     let mut probes = AddressProbes::new(options, budget);

@@ -5,7 +5,8 @@
 //! hardware offload, as in most virtual machines, and some drivers. nftables would then look for IP and ARP in the wrong
 //! place, and the fence would never see a hello.
 //!
-//! ARP and NDP leave only through [`PacketSocket::send_neighbor`], which takes a permit of the budget.
+//! ARP and NDP leave only through [`PacketSocket::send_neighbor`], which takes a permit of the
+//! budget.
 #![allow(
     unsafe_code,
     reason = "no safe crate builds the address of a packet socket, sets its options, reads the kernel's receive time, or waits for any descriptor"
@@ -126,7 +127,8 @@ impl PacketSocket {
         self.send_on(self.index, frame)
     }
 
-    /// Like [`Self::send`], for one frame of ARP or NDP. It leaves on the interface of the `permit`.
+    /// Like [`Self::send`], for one frame of ARP or NDP. It leaves on the interface of the
+    /// `permit`.
     ///
     /// # Errors
     /// [`SendFrameError`]; the frame was not sent.

@@ -39,7 +39,8 @@ impl ArpCounter {
         Ok(Self { lan: lan.clone(), capture, macs, counted_until: Duration::ZERO })
     }
 
-    /// Counts the frames from `mac`, such as that of a macvlan, for `node`; also those that were sent already.
+    /// Counts the frames from `mac`, such as that of a macvlan, for `node`; also those that were
+    /// sent already.
     pub fn add_mac(&mut self, node: &str, mac: String) {
         self.macs.entry(node.to_owned()).or_default().push(mac);
     }

@@ -1,4 +1,5 @@
-//! Tells neighbors that VIPs have lost the hardware address of their lease, and are at that of the node.
+//! Tells neighbors that VIPs have lost the hardware address of their lease, and are at that of the
+//! node.
 
 use crate::dhcp::plan::ParentInterface;
 use crate::model::arp_budget::{ArpBudget, Permit, Purpose};

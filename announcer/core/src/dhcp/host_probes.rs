@@ -1,4 +1,5 @@
-//! Probes the known hosts of an interface, whose answers show whether one has a preset hardware address.
+//! Probes the known hosts of an interface, whose answers show whether one has a preset hardware
+//! address.
 
 use crate::model::arp_budget::{ArpBudget, Permit, Purpose};
 use std::collections::VecDeque;
@@ -51,7 +52,8 @@ impl HostProbes {
             return due;
         }
         self.next_at = now + ANSWER_TIME;
-        // Each family has a budget of its own, so one host that has to wait does not stop the others.
+        // Each family has a budget of its own, so one host that has to wait does not stop the
+        // others.
         for host in std::mem::take(&mut self.waiting) {
             match budget.take(now, Family::of(host), Purpose::Check) {
                 Ok(permit) => due.push((host, permit)),

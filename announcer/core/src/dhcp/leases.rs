@@ -76,7 +76,8 @@ enum Phase {
     Standby,
     /// Hosts are probed from this time on; the last check found this one with the hardware address.
     AwaitsMacCheck(Time, Option<IpAddr>),
-    /// Until the round of probes on its interface ends, a host may show that it has the hardware address.
+    /// Until the round of probes on its interface ends, a host may show that it has the hardware
+    /// address.
     ChecksMac,
     /// The interface is not up, with the error if there is one.
     AwaitsInterface(Option<String>),
@@ -671,7 +672,8 @@ impl Leases {
         Self { shared, ..Self::default() }
     }
 
-    /// Lets ARP and NDP count against the `budget` of the process. It has to be called before the first plan.
+    /// Lets ARP and NDP count against the `budget` of the process. It has to be called before the
+    /// first plan.
     pub fn share_budget(&mut self, budget: ArpBudget) {
         self.budget = budget;
     }

@@ -81,8 +81,8 @@ pub fn install_batch(
     // The first match is always true here; `nft list` needs it to name the fields of the header.
     let to_lease =
         || Rule::new().eq(META_IIFTYPE, ARPHRD_ETHER.to_ne_bytes()).in_set(ETHER_DADDR, &MACS);
-    // An offer goes to an address that the node does not have yet. Its kernel would try to forward it,
-    // and ask for that address by ARP outside the budget.
+    // An offer goes to an address that the node does not have yet. Its kernel would try to forward
+    // it, and ask for that address by ARP outside the budget.
     let from_server = to_lease()
         .eq(ETHER_TYPE, EtherType::IPV4.0.to_be_bytes())
         .udp_ports(SERVER_PORT_V4, CLIENT_PORT_V4)

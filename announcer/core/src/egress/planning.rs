@@ -334,7 +334,8 @@ pub(crate) fn replace_service_vips(
     let mut vips = BTreeSet::new();
     for eligible in changed.announced.iter().chain(changed.without_endpoints) {
         if eligible.announcement().is_announced() {
-            // Anybody can request the address of a server. It enters the status only if the cluster has it.
+            // Anybody can request the address of a server. It enters the status only if the cluster
+            // has it.
             vips.extend(eligible.vips().filter(|vip| eligible.service.has_in_status(*vip)));
         }
     }

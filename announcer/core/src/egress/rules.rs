@@ -93,8 +93,8 @@ impl Translation {
         let vips =
             cluster.vips.iter().filter(|_| internal.is_some() || request.excludes_api_servers);
         let servers = cluster.api_servers.iter().filter(|_| request.excludes_api_servers);
-        // The owner of the source address could not answer, because that address is its own. It may also own
-        // the addresses of any other Services, now or after a failover.
+        // The owner of the source address could not answer, because that address is its own. It may
+        // also own the addresses of any other Services, now or after a failover.
         let service_vips = plan.service_vips.iter().filter(|_| internal.is_some());
         let service_vips = service_vips.chain(&service.vips).map(|vip| IpNet::from(vip.ip()));
         let excluded = (LOCAL_NETWORKS.iter().flat_map(|text| text.parse()))

@@ -82,7 +82,8 @@ impl Permit {
 #[derive(Debug, Clone, Default)]
 pub struct ArpBudget {
     shared: Arc<Mutex<Shared>>,
-    /// Zero until [`Self::on_interface`] is called. No interface has that index, so nothing can be sent then.
+    /// Zero until [`Self::on_interface`] is called. No interface has that index, so nothing can be
+    /// sent then.
     index: u32,
     cap: Option<usize>,
 }
@@ -116,7 +117,8 @@ impl ArpBudget {
         Self { index, ..self.clone() }
     }
 
-    /// Lets the frames of the macvlans among `links` count for their parents: the switch sees them on the same port.
+    /// Lets the frames of the macvlans among `links` count for their parents: the switch sees them
+    /// on the same port.
     pub fn set_links(&self, links: &Links) {
         let mut parents = BTreeMap::new();
         for (index, link) in links {

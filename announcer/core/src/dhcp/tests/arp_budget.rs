@@ -37,7 +37,8 @@ fn leases_with_preset_mac() -> Leases {
     leases
 }
 
-/// Runs the check of the hardware address, and returns its probes. `react` may return an input for each.
+/// Runs the check of the hardware address, and returns its probes. `react` may return an input for
+/// each.
 fn check_mac(
     leases: &mut Leases,
     mut react: impl FnMut(IpAddr) -> Option<Input>,
