@@ -10,12 +10,12 @@ use std::net::IpAddr;
 use std::time::Duration;
 use tests::cluster::{LATER, SOON};
 use tests::dhcp_servers::DhcpServer;
-use tests::e2e_hosts::ipv4;
+use tests::e2e_hosts::{ipv4, number_of};
 use tests::l2_cluster::BareSegment;
 use tests::peers::VIP;
 use tests::process::run;
 use tests::segment::arp_counter::{ArpCounter, SentFrames, busiest_second};
-use tests::segment::frame::{Frame, Message};
+use tests::segment::frame::{ArpOperation, Frame, Message};
 
 /// ARP inspection shuts a port at more than 15 by default.
 const QUIET: usize = 14;
@@ -222,13 +222,27 @@ async fn dhcp_leases_begin_and_outlast_a_shutdown_under_a_cap() -> Result<()> {
     announcer.signal("TERM").await?;
     announcer.ended(SOON).await?;
 
-    let sent = counter.listen(Duration::ZERO).await?;
+    let mut sent = counter.listen(Duration::ZERO).await?;
+    let node_ip = ipv4(number_of(&owner)?);
     let node_mac = segment.mac(&owner).await?;
     for (address, mac) in addresses.into_iter().zip(macs) {
         let count = probes_for(&sent, address).filter(|frame| frame.mac() == mac).count();
         ensure!(count >= 3, "the offer of {address} got {count} probes");
         let last = sent.values().flatten().rev().find_map(|frame| frame.speaks_for(address));
         ensure!(last.as_ref() == Some(&node_mac), "{address} was left at {last:?}");
+        let is_forwarding = |frame: &Frame| {
+            let Message::Arp { sender, target, .. } = frame.message else { return false };
+            sender == node_ip && target == address
+        };
+        ensure!(!sent.values().flatten().any(is_forwarding), "the kernel has asked for {address}");
+    }
+    // The router asks for each address it has leased, and no budget covers the kernel's replies.
+    for frames in sent.values_mut() {
+        frames.retain(|frame| {
+            let is_reply =
+                matches!(frame.message, Message::Arp { operation: ArpOperation::Reply, .. });
+            !is_reply || frame.destination == [0xff; 6]
+        });
     }
     ensure_within(&sent, "six leases", |_| CAP)
 }
