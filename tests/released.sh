@@ -22,7 +22,8 @@ fi
 case ${1:-} in
   0.1.0) COMMIT=152c5d9 ;;
   0.2.0) COMMIT=3012ec5 ;;
-  0.3.0 | last) COMMIT=e6de102 ;;
+  0.3.0) COMMIT=e6de102 ;;
+  0.4.0 | last) COMMIT=f6c5406 ;;
   *)
     echo "released.sh: no version \"${1:-}\" was released" >&2
     exit 2

@@ -23,7 +23,7 @@ PARTS=(
   'cuts           CUTS (100) pulled cables on the cluster, with each of two hello intervals'
   'control-plane  all tests with three control planes, also those that count moves'
   'kubeadm        a cluster that kubeadm makes through raft peers'
-  'upgrade        nodes beside those of 0.2.0; a cluster is rolled from 0.2.0 and from 0.1.0, and back'
+  'upgrade        nodes beside those of 0.3.0 and 0.2.0; a cluster is rolled from 0.3.0, 0.2.0 and 0.1.0, and back'
   'metallb        the migration guide, from the controller and the speakers of MetalLB'
   'e2e            the end-to-end specs of Kubernetes for load balancers, with IPv4 and with IPv6'
   'e2e-dsr        the same with svc_dsr=true, with IPv4 and kube-proxy in the modes nftables and iptables'
@@ -106,11 +106,11 @@ upgrade_from_older_releases() {
   local version
   "$BED" build
   build static
-  for version in 0.2.0 0.1.0; do
+  for version in 0.3.0 0.2.0 0.1.0; do
     tests/released.sh "$version" >/dev/null # the test cluster has no route to the outside
     UPGRADE_FROM=$version cluster_tests disruptive::upgrade
   done
-  run_tests netns --test-threads=1 0_2_0
+  run_tests netns --test-threads=1 0_3_0 0_2_0
 }
 
 # run PART

@@ -50,7 +50,7 @@ pub(crate) async fn kube_vip(words: &[&str], variables: &[(&str, &str)]) -> Resu
 }
 
 /// The cloud provider, told `words`.
-async fn cloud_provider(words: &[&str]) -> Result<Ended> {
+pub(crate) async fn cloud_provider(words: &[&str]) -> Result<Ended> {
     run_apart("kube-vip-cloud-provider", words, &[("HOME", "/nowhere")]).await
 }
 

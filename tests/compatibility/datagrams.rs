@@ -64,6 +64,19 @@ impl Datagrams {
         write(&format!("signed-hellos/{name}.json"), &format!("{:#}\n", json!(by_node)))
     }
 
+    /// Writes the last hello with each value of the byte of flags into `signed-hellos/NAME.json`.
+    pub(crate) fn record_hellos_by_flags(&self, name: &str) -> Result<()> {
+        /// After the magic and the version.
+        const FLAGS: usize = 9;
+        let mut by_flags = BTreeMap::new();
+        for payload in self.payloads(&frame::MAGIC)? {
+            let meaning = hello_meaning(&decode_hello(&payload)?)?;
+            let entry = json!({"payload": hex(&payload), "meaning": meaning});
+            by_flags.insert(format!("flags {:08b}", payload[FLAGS]), entry);
+        }
+        write(&format!("signed-hellos/{name}.json"), &format!("{:#}\n", json!(by_flags)))
+    }
+
     /// Writes the last message of each kind into `dsr-messages.json`.
     pub(crate) fn record_dsr_messages(&self) -> Result<()> {
         let mut by_kind = BTreeMap::new();
@@ -103,7 +116,10 @@ fn hello_meaning(hello: &Hello) -> Result<Vec<String>> {
 
 pub(crate) fn kind(message: &Message) -> String {
     match &message.body {
-        Body::Hello(hello) => format!("hello {:?}", hello.state),
+        Body::Hello(hello) => match hello.kube_proxy {
+            Some(health) => format!("hello {:?} with kube-proxy {health:?}", hello.state),
+            None => format!("hello {:?}", hello.state),
+        },
         Body::Probe(_) => "probe".to_owned(),
         Body::ProbeReply(_) => "reply".to_owned(),
         Body::AnswerProbe(..) => "probe of egress".to_owned(),
@@ -147,6 +163,11 @@ fn recorded(name: &str) -> Result<Vec<(Vec<u8>, Value)>> {
         }
     }
     Ok(all)
+}
+
+/// Returns the hellos in the recordings called `name`, as today's code reads them.
+pub(crate) fn recorded_hellos(name: &str) -> Result<Vec<Hello>> {
+    recorded(name)?.iter().map(|(payload, _)| decode_hello(payload)).collect()
 }
 
 #[test]

@@ -21,6 +21,7 @@ use tests::process::{Running, output};
 use tests::routers::{Program, Router};
 use tests::scratch::ScratchFolder;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::task::JoinHandle;
 
 /// The port of metrics and probes.
 const PAGES: u16 = 2112;
@@ -199,10 +200,10 @@ async fn meets(lan: &Lan, node: &str) -> Result<Value> {
     .await
 }
 
-/// Serves a health check on `node` at [`HEALTH`] that always succeeds.
-fn serve_health(lan: &Lan, node: &str) -> Result<()> {
-    let listener = listen(lan, node, HEALTH.parse()?)?;
-    tokio::spawn(async move {
+/// Serves a health check on `node` at `address` that succeeds until the task is aborted.
+pub(crate) fn serve_health(lan: &Lan, node: &str, address: &str) -> Result<JoinHandle<()>> {
+    let listener = listen(lan, node, address.parse()?)?;
+    let task = tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             let mut question = [0; 1024];
             let answer = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
@@ -212,7 +213,7 @@ fn serve_health(lan: &Lan, node: &str) -> Result<()> {
             }
         }
     });
-    Ok(())
+    Ok(task)
 }
 
 #[tokio::test]
@@ -246,7 +247,7 @@ async fn bgp_announcer_matches_recording() -> Result<()> {
     let lan = MadeLan::make(1).await?;
     let _router =
         Router::configured(Program::Bird, |program| lan.on(ROUTER, program), BIRD).await?;
-    serve_health(&lan, "n1")?;
+    serve_health(&lan, "n1", HEALTH)?;
     let health = format!("http://{HEALTH}/");
     let settings = [
         ("vip_arp", "false"),

@@ -13,6 +13,10 @@
 //!   peers.rs          several VIPs, and the hash of a load balancer
 //!   shared_addresses.rs  direct server return, egress, and conditions of Services
 //!   datagrams.rs      signed hellos, and the messages of direct server return and egress
+//!   access_flags.rs   the flags of hellos that tell the access to etcd, the API and routers
+//!   named_pools.rs    the keys pool-NAME and peer-NAME, and what the cloud provider writes for named pools
+//!   pool_announcements.rs  group names, subnet Leases, routing to a gateway, and passwords of peers
+//!   lost_nodes.rs     the tables for a lost node, and the annotation that opts out
 //!   reference.rs      all documented metrics, annotations and reasons of Events
 //! ```
 //!
@@ -27,6 +31,7 @@
     reason = "tests and what they stand on"
 )]
 
+mod access_flags;
 mod allocation;
 mod announcer;
 mod command_line;
@@ -36,8 +41,11 @@ mod files;
 mod home_network;
 mod host;
 mod leases;
+mod lost_nodes;
+mod named_pools;
 mod objects;
 mod peers;
+mod pool_announcements;
 mod raft;
 mod reference;
 mod shared_addresses;

@@ -3,7 +3,7 @@
 
 use crate::datagrams::{Datagrams, KEY, kind};
 use crate::facts::{Facts, recording};
-use crate::host::{on, page, told};
+use crate::host::{on, page, serve_health, told};
 use crate::objects::{add_conditions, add_service};
 use announcer_core::dsr::message::Body;
 use anyhow::{Context, Result, ensure};
@@ -85,11 +85,15 @@ fn replace_ids(facts: &mut Facts, default_group: u64, services: &[(&str, Ipv4Add
 async fn add_messages(facts: &mut Facts, datagrams: &Datagrams) -> Result<()> {
     let lines = wait::answer("all offers and probes", SOON, || async {
         let (mut offers, mut probes) = (BTreeSet::new(), BTreeSet::new());
+        let mut health = BTreeSet::new();
         for message in datagrams.dsr_messages()? {
             let sender = format!("node {:016x} of {:016x}", message.node.0, message.cluster);
             match message.body {
-                Body::Hello(hello) => offers
-                    .extend(hello.offers.iter().map(|id| format!("{sender} offers {:08x}", id.0))),
+                Body::Hello(hello) => {
+                    let ids = hello.offers.iter();
+                    offers.extend(ids.map(|id| format!("{sender} offers {:08x}", id.0)));
+                    health.insert(format!("DSR hellos have kube-proxy {:?}", hello.kube_proxy));
+                }
                 Body::AnswerProbe(_, id, block) => {
                     probes.insert(format!("{sender} probes {:?} of {:08x}", block.ports(), id.0));
                 }
@@ -97,7 +101,7 @@ async fn add_messages(facts: &mut Facts, datagrams: &Datagrams) -> Result<()> {
             }
         }
         ensure!(offers.len() == 2 * NODES.len() + 1 && probes.len() == 2, "{offers:?} {probes:?}");
-        Ok(offers.into_iter().chain(probes))
+        Ok(offers.into_iter().chain(probes).chain(health))
     });
     facts.extend(lines.await?);
     Ok(())
@@ -203,7 +207,7 @@ async fn add_later_service(facts: &mut Facts, segment: &BareSegment) -> Result<(
     Ok(())
 }
 
-/// Records the messages, also those of a node that restarts and of nodes whose last Service goes.
+/// Records the messages, also those of a node that restarts, of one whose kube-proxy ends, and of nodes whose last Service goes.
 async fn record_messages(
     segment: &mut BareSegment,
     datagrams: &Datagrams,
@@ -212,7 +216,8 @@ async fn record_messages(
 ) -> Result<()> {
     let seen = |wanted: &'static str| {
         wait::answer(wanted, SOON, move || async move {
-            ensure!(datagrams.dsr_messages()?.iter().any(|message| kind(message) == wanted));
+            let messages = datagrams.dsr_messages()?;
+            ensure!(messages.iter().any(|message| kind(message).contains(wanted)));
             Ok(())
         })
     };
@@ -221,6 +226,10 @@ async fn record_messages(
     segment.announcer("n3")?.ended(SOON).await?;
     segment.start_announcer("n3", settings)?;
     seen("hello Restarting").await?;
+    let kube_proxy = serve_health(segment, "n2", "127.0.0.1:10256")?;
+    seen("kube-proxy Healthy").await?;
+    kube_proxy.abort();
+    seen("kube-proxy Failing").await?;
     for service in services {
         service.delete().await?;
     }
@@ -228,7 +237,8 @@ async fn record_messages(
     datagrams.record_dsr_messages()
 }
 
-#[tokio::test]
+/// Reading the captured datagrams takes long, and must not hold up the tasks that connect the nodes to the API server.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dsr_egress_and_conditions_match_recording() -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(NODES.len()).await?;
     for node in NODES {

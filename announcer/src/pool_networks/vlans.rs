@@ -137,3 +137,16 @@ fn failure_message(vlan: &Vlan, error: &io::Error) -> String {
     };
     format!("cannot create the VLAN interface {}: {error}{remedy}", vlan.name())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// With other numbers, no version would delete the interfaces that another has created.
+    #[test]
+    fn link_groups_are_those_of_release_0_4_0() {
+        let vlans = Vlans::new("svc");
+        assert_eq!(vlans.pool_group, 0x6cf0_7640);
+        assert_eq!(vlans.setting_group, 0x6df0_7640);
+    }
+}

@@ -81,15 +81,25 @@ async fn owner_of_0_2_0_serves_alone_and_keeps_the_connections_of_others() -> Re
     scene.connect(&VIPS, &["n3"]).await.map(drop)
 }
 
-#[tokio::test]
-async fn node_of_the_last_release_needs_no_fallback() -> Result<()> {
+async fn shares_with_node_of(version: &str) -> Result<()> {
     let mut scene = Scene::make().await?;
     for node in ["n1", "n2"] {
         scene.segment.start_announcer(node, &[])?;
     }
-    scene.segment.program = Some(released::folder(released::LAST).await?.join("kube-vip"));
+    scene.segment.program = Some(released::folder(version).await?.join("kube-vip"));
     scene.segment.start_announcer("n3", &[])?;
     scene.expose(&VIPS).await?;
     scene.await_shares(&NODES, &NODES).await?;
     scene.connect(&VIPS, &NODES).await.map(drop)
+}
+
+#[tokio::test]
+async fn node_of_the_last_release_needs_no_fallback() -> Result<()> {
+    shares_with_node_of(released::LAST).await
+}
+
+/// Its DSR hellos lack the health of kube-proxy.
+#[tokio::test]
+async fn node_of_0_3_0_needs_no_fallback() -> Result<()> {
+    shares_with_node_of("0.3.0").await
 }

@@ -22,7 +22,7 @@ async fn wait_for_only_owner(segment: &BareSegment, address: IpAddr, node: &str)
 }
 
 #[tokio::test]
-async fn address_is_left_to_an_old_node_until_its_upgrade() -> Result<()> {
+async fn address_is_left_to_a_node_of_0_3_0_until_its_upgrade() -> Result<()> {
     let mut segment = BareSegment::make(2).await?;
     let address = ipv4(100);
     segment.expose("web", &[address], segment.nodes()).await?;

@@ -71,6 +71,11 @@ async fn upgrade_without_multicast_keeps_one_owner() -> Result<()> {
     upgrade_keeps_one_owner(released::LAST, 1).await
 }
 
+#[tokio::test]
+async fn upgrade_from_0_3_0_without_multicast_keeps_one_owner() -> Result<()> {
+    upgrade_keeps_one_owner("0.3.0", 1).await
+}
+
 /// 0.2.0 sends no hellos by unicast, so both standbys may take what the owner has left, until the record decides.
 #[tokio::test]
 async fn upgrade_from_0_2_0_without_multicast_keeps_one_owner() -> Result<()> {
