@@ -12,6 +12,7 @@ mod l2_failover;
 mod monitoring;
 mod platforms;
 mod pool_networks;
+mod pool_upgrade;
 mod port_mapping;
 mod standalone;
 mod switches;

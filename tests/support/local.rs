@@ -52,9 +52,13 @@ fn cargo_folder() -> Result<PathBuf> {
 /// # Errors
 /// It is not built.
 pub fn program(program: &str) -> Result<Command> {
-    let mut command = dies_with_us(&binary(program)?);
+    Ok(program_at(&binary(program)?))
+}
+
+fn program_at(path: &Path) -> Command {
+    let mut command = dies_with_us(path);
     command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
-    Ok(command)
+    command
 }
 
 /// Starts a cloud provider on this host, with a Lease that runs out in seconds.
@@ -80,7 +84,13 @@ pub fn cloud_provider_with(kubeconfig: &Path, environment: &[(String, String)]) 
 /// # Errors
 /// It is not built.
 pub fn cloud_provider_command(kubeconfig: &Path) -> Result<Command> {
-    let mut command = program("kube-vip-cloud-provider")?;
+    Ok(cloud_provider_command_of(&binary("kube-vip-cloud-provider")?, kubeconfig))
+}
+
+/// The same for the program at `path`, such as that of a release.
+#[must_use]
+pub fn cloud_provider_command_of(path: &Path, kubeconfig: &Path) -> Command {
+    let mut command = program_at(path);
     command.env("KUBECONFIG", kubeconfig).args([
         "--OutSideCluster",
         "--secure-port=0",
@@ -88,7 +98,7 @@ pub fn cloud_provider_command(kubeconfig: &Path) -> Result<Command> {
         "--leader-elect-renew-deadline=2s",
         "--leader-elect-retry-period=500ms",
     ]);
-    Ok(command)
+    command
 }
 
 /// A kubeconfig for `cluster` and `user`, written as JSON, which is YAML too.
