@@ -23,6 +23,7 @@ PARTS=(
   'cuts           CUTS (100) pulled cables on the cluster, with each of two hello intervals'
   'control-plane  all tests with three control planes, also those that count moves'
   'kubeadm        a cluster that kubeadm makes through raft peers'
+  'kine           the control-plane address on API servers with kine and MariaDB, as in k3s with MySQL'
   'upgrade        nodes beside those of 0.3.0 and 0.2.0; a cluster is rolled from 0.3.0, 0.2.0 and 0.1.0, and back'
   'metallb        the migration guide, from the controller and the speakers of MetalLB'
   'e2e            the end-to-end specs of Kubernetes for load balancers, with IPv4 and with IPv6'
@@ -139,6 +140,12 @@ run() {
       ;;
     control-plane) BED_CONTROL_PLANES=3 cluster_tests control_plane ;;
     kubeadm) BED_CONTROL_PLANES=3 BED_PEERS=1 cluster_tests kubeadm_guide ;;
+    kine)
+      "$BED" build
+      tools/program.sh kine >/dev/null
+      build static
+      run_tests netns --nocapture platforms::kine::
+      ;;
     upgrade) upgrade_from_older_releases ;;
     metallb)
       tools/program.sh speaker >/dev/null # the test cluster has no route to the outside

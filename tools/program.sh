@@ -45,6 +45,17 @@ cilium_from_go() (
   mv cilium-cni "${PROGRAM%/*}/"
 )
 
+# With the driver for MySQL alone, which needs no C compiler, and not optimised: the other drivers would be most of the compiling.
+kine_from_go() (
+  type -P go >/dev/null || die "$NAME needs Go"
+  say "compiling $NAME $RELEASE, once"
+  cd "$NEW"
+  module=$(go mod download -json "github.com/k3s-io/kine@v$RELEASE" | sed -n 's/.*"Dir": "\(.*\)",/\1/p')
+  cp -r --no-preserve=mode "${module:?cannot download the module}" source
+  sed -i '/pkg.drivers/{/mysql/!d}' source/pkg/endpoint/init.go
+  CGO_ENABLED=0 go build -C source -buildvcs=false -trimpath '-gcflags=all=-N -l -dwarf=false' -ldflags '-s -w' -o "../$NAME"
+)
+
 # These have little to do, so they are not optimised.
 from_cargo() {
   require_compiling_allowed
@@ -75,6 +86,7 @@ fetch() {
     coredns) from_conda "$NEW" "coredns=$RELEASE" coredns || RELEASE=1.12.1 from_go github.com/coredns/coredns ;;
     flannel) flannel_from_go ;;
     cilium) cilium_from_go ;;
+    kine) kine_from_go ;;
     kube-vip) from_go github.com/kube-vip/kube-vip ;;
     speaker) from_go go.universe.tf/metallb/speaker ;;
     metallb-controller) from_go go.universe.tf/metallb/controller ;;
@@ -98,6 +110,7 @@ case $NAME in
   coredns) RELEASE=1.8.4 ;;
   flannel) RELEASE=0.28.11 ;;
   cilium) RELEASE=1.20.5 ;;
+  kine) RELEASE=0.17.6 ;;
   kube-vip) RELEASE=1.2.2 ;; # the original
   speaker | metallb-controller) RELEASE=0.16.1 ;; # of MetalLB
   *) die "there is no program \"$NAME\"" ;;

@@ -1,9 +1,10 @@
-//! What differs between hosts and clusters: kernels, firewalls, network managers, and the version of Kubernetes.
+//! What differs between hosts and clusters: kernels, firewalls, network managers, and the version and datastore of Kubernetes.
 
 #![allow(clippy::print_stdout, reason = "tests print measured outages, shown with --nocapture")]
 
 mod busy_nftables;
 mod firewalls;
+mod kine;
 mod network_managers;
 mod older_kernels;
 mod oldest_kubernetes;

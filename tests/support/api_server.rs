@@ -44,6 +44,14 @@ pub enum Stack {
     V6,
 }
 
+/// Returns the path of a program of the test cluster's Kubernetes, for a test that starts it in another way.
+///
+/// # Errors
+/// The test cluster's programs are not built.
+pub async fn kubernetes_program(name: &str) -> Result<PathBuf> {
+    Ok(Programs::built().await?.path(name))
+}
+
 /// How a server is reached, also by another process.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Access {
