@@ -1,7 +1,8 @@
 //! The real election on nodes that see an edit seconds apart. The edit moves all addresses to groups of other names.
 //!
-//! Some nodes behave like version 0.3.0 until they see it, as in a rolling upgrade, and one node may lose its power meanwhile. The
-//! segment loses nothing, and a frame takes one step.
+//! Some nodes behave like version 0.3.0 until they see it, as in a rolling upgrade, and one node may lose its power meanwhile. A
+//! frame takes one step, and in half of the runs some are lost. In some runs the groups prefer a
+//! node, which has to get the addresses after a minute (E58).
 
 use super::Violation;
 use super::rng::Rng;
@@ -22,9 +23,22 @@ const STEP: Duration = Duration::from_millis(2);
 const EDIT_AT: Duration = Duration::from_secs(4);
 /// Time within which all nodes see the edit.
 const EDIT_SPREAD: Duration = Duration::from_secs(12);
-const END: Duration = Duration::from_secs(22);
+/// No frame is lost from then on.
+const LOSS_ENDS_AT: Duration = Duration::from_secs(17);
+/// Each address has one owner by then, and stays there unless a node is preferred.
+const SETTLED_AT: Duration = Duration::from_secs(24);
+/// No node has been a candidate for a minute before then.
+const PREFERRED_FROM: Duration = Duration::from_secs(60);
+/// A minute and a handover after [`SETTLED_AT`].
+const PREFERRED_BY: Duration = Duration::from_secs(85);
+/// The highest loss, in frames of a thousand.
+const HIGHEST_LOSS: usize = 100;
 /// Times after its installation at which an address is announced.
 const ANNOUNCEMENT_MILLIS: [u128; 4] = [0, 50, 1_000, 5_000];
+/// Time between later announcements. They are left out where nothing is lost: none is needed there.
+const PERIODIC_MILLIS: u128 = 3_000;
+/// The longest time from one announcement to the next.
+const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 /// A probe that waits for the ARP budget, and the longer delay before a node yields.
 const LONGEST_OVERLAP: Duration = Duration::from_secs(2);
 /// The turns of three addresses to be probed, and two waits for the ARP budget.
@@ -56,7 +70,7 @@ impl Grouping {
         }
     }
 
-    fn desired_state(self, vips: &[Vip]) -> DesiredState {
+    fn desired_state(self, vips: &[Vip], preferred: Option<&NodeName>) -> DesiredState {
         let default = empty_group(DEFAULT_GROUP.to_owned());
         let default_id = GroupId::from(&default.name);
         let mut groups = VipGroups::from([(default_id, default)]);
@@ -67,7 +81,12 @@ impl Grouping {
                 Self::ByAddress => format!("vip:{vip}"),
             });
             let group = groups.entry(GroupId::from(&empty.name)).or_insert(empty);
-            Arc::make_mut(group).vips.insert(*vip);
+            let group = Arc::make_mut(group);
+            group.vips.insert(*vip);
+            // Only a pool can prefer nodes, and its addresses are not in the default group then.
+            if self != Self::Default {
+                group.preferred_nodes = Arc::new(preferred.cloned().into_iter().collect());
+            }
         }
         DesiredState {
             groups: Arc::new(groups),
@@ -96,6 +115,19 @@ struct Frame {
     payload: Payload,
 }
 
+impl Frame {
+    /// Returns the address of a probe, an answer or an announcement.
+    fn address(&self) -> Option<IpAddr> {
+        match &self.payload {
+            Payload::Probe(ip) => Some(*ip),
+            Payload::ForElection(input) => match **input {
+                Input::NeighborReceived { ip, .. } => Some(ip),
+                _ => None,
+            },
+        }
+    }
+}
+
 enum Payload {
     ForElection(Box<Input>),
     Probe(IpAddr),
@@ -113,10 +145,14 @@ struct Node {
 }
 
 impl Node {
-    fn new(number: u8, desired: DesiredState, old_nodes: OldNodes, rng: &mut Rng) -> Self {
+    fn new(
+        number: u8,
+        node: NodeName,
+        desired: DesiredState,
+        old_nodes: OldNodes,
+        rng: &mut Rng,
+    ) -> Self {
         let mac = MacAddress::new([2, 0, 0, 0, 0, number]);
-        // The name decides the ranks, which should differ from run to run.
-        let node = NodeName(format!("n{number}-{}", rng.next()));
         let mut election = HelloElection::new(ElectionOptions {
             sender: Sender { node, instance: "svc".to_owned() },
             process_start: BootId(rng.next()),
@@ -144,10 +180,11 @@ impl Node {
         Frame { from: self.mac, to, payload: Payload::ForElection(Box::new(input)) }
     }
 
+    fn is_receiver_of(&self, frame: &Frame) -> bool {
+        frame.from != self.mac && frame.to.is_none_or(|to| to == self.mac)
+    }
+
     fn receive(&mut self, now: Time, frame: &Frame, sent: &mut Vec<Frame>) {
-        if frame.from == self.mac || frame.to.is_some_and(|to| to != self.mac) {
-            return;
-        }
         match &frame.payload {
             Payload::ForElection(input) => {
                 self.election.handle_input(now, Input::clone(input));
@@ -196,9 +233,13 @@ impl Node {
         }
     }
 
-    fn announce(&self, now: Time, sent: &mut Vec<Frame>) {
+    fn announce(&self, now: Time, is_lossy: bool, sent: &mut Vec<Frame>) {
+        let [.., last_of_burst] = ANNOUNCEMENT_MILLIS;
         for (vip, since) in &self.vips {
-            if ANNOUNCEMENT_MILLIS.contains(&now.since(*since).as_millis()) {
+            let age = now.since(*since).as_millis();
+            let is_periodic =
+                age > last_of_burst && (age - last_of_burst).is_multiple_of(PERIODIC_MILLIS);
+            if ANNOUNCEMENT_MILLIS.contains(&age) || is_lossy && is_periodic {
                 let input =
                     Input::NeighborReceived { ip: vip.ip(), mac: self.mac, gratuitous: true };
                 sent.push(self.frame(None, input));
@@ -213,9 +254,21 @@ struct Checker {
     longest_overlap: Duration,
     /// Last time that each address was on exactly one node.
     correct_at: BTreeMap<Vip, Duration>,
+    /// Last time that a node with the address missed a probe, an answer or an announcement for it.
+    lost_at: BTreeMap<IpAddr, Duration>,
+    /// The node that has each address at [`SETTLED_AT`].
+    settled_on: BTreeMap<Vip, MacAddress>,
 }
 
 impl Checker {
+    fn note_loss(&mut self, at: Duration, frame: &Frame, receiver: &Node) {
+        if let Some(ip) = frame.address()
+            && receiver.vips.keys().any(|vip| vip.ip() == ip)
+        {
+            self.lost_at.insert(ip, at);
+        }
+    }
+
     fn check(&mut self, at: Duration, nodes: &[Node]) -> Result<(), Violation> {
         for (vip, correct_at) in &mut self.correct_at {
             let owners = nodes.iter().filter(|node| node.vips.contains_key(vip)).count();
@@ -223,9 +276,55 @@ impl Checker {
                 *correct_at = at;
                 continue;
             }
-            let limit = if owners == 0 { LONGEST_GAP } else { self.longest_overlap };
-            if at > *correct_at + limit || at >= END {
+            let deadline = if owners == 0 {
+                *correct_at + LONGEST_GAP
+            } else if at >= PREFERRED_FROM {
+                *correct_at + LONGEST_OVERLAP
+            } else {
+                // A node that has missed a frame learns of the other by the next announcement.
+                let lost_at = self.lost_at.get(&vip.ip());
+                let heard_at = lost_at.map_or(Duration::ZERO, |at| *at + LONGEST_PAUSE);
+                heard_at.max(*correct_at) + self.longest_overlap
+            };
+            if at > deadline {
                 let sentence = format!("{vip} has {owners} owners, and had one at {correct_at:?}");
+                return Err(Violation { seed: self.seed, at, sentence });
+            }
+        }
+        if (SETTLED_AT..PREFERRED_FROM).contains(&at) {
+            for (vip, owner) in self.sole_owners(at, nodes)? {
+                if *self.settled_on.entry(vip).or_insert(owner) != owner {
+                    let sentence = format!("{vip} moves to {owner} before a minute is over");
+                    return Err(Violation { seed: self.seed, at, sentence });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the owner of each address, and fails unless each has exactly one.
+    fn sole_owners(
+        &self,
+        at: Duration,
+        nodes: &[Node],
+    ) -> Result<Vec<(Vip, MacAddress)>, Violation> {
+        let mut found = Vec::new();
+        for vip in self.correct_at.keys() {
+            let owners = Vec::from_iter(nodes.iter().filter(|node| node.vips.contains_key(vip)));
+            let [owner] = *owners else {
+                let sentence = format!("{vip} has {} owners after the edit", owners.len());
+                return Err(Violation { seed: self.seed, at, sentence });
+            };
+            found.push((*vip, owner.mac));
+        }
+        Ok(found)
+    }
+
+    /// Checks that the first node, which is the preferred one, has all addresses.
+    fn check_preferred(&self, at: Duration, nodes: &[Node]) -> Result<(), Violation> {
+        for (vip, owner) in self.sole_owners(at, nodes)? {
+            if nodes.first().is_none_or(|preferred| preferred.mac != owner) {
+                let sentence = format!("{vip} is on {owner}, not on its preferred node");
                 return Err(Violation { seed: self.seed, at, sentence });
             }
         }
@@ -236,7 +335,8 @@ impl Checker {
 /// Plays one run.
 ///
 /// # Errors
-/// An address had no owner or several for too long, or at the end.
+/// An address had no owner or several for too long, or at the end; or it came to its preferred node
+/// too soon or too late.
 pub fn run(seed: u64, old_nodes: OldNodes) -> Result<(), Violation> {
     let mut rng = Rng::new(seed);
     let addresses = (1..=3_u8).filter_map(|host| Vip::new(IpAddr::from([192, 0, 2, host])).ok());
@@ -246,23 +346,35 @@ pub fn run(seed: u64, old_nodes: OldNodes) -> Result<(), Violation> {
     while after == before {
         after = Grouping::draw(&mut rng);
     }
+    // The names decide the ranks, which should differ from run to run.
+    let count = rng.between(3, 5);
+    let names =
+        Vec::from_iter((1..=count).map(|number| NodeName(format!("n{number}-{}", rng.next()))));
+    let preferred = if rng.one_in(3) { names.first() } else { None };
     let mut nodes = Vec::new();
-    for number in (1..=5_u8).take(rng.between(3, 5)) {
-        nodes.push(Node::new(number, before.desired_state(&vips), old_nodes, &mut rng));
+    for (name, number) in names.iter().zip(1_u8..) {
+        let desired = before.desired_state(&vips, preferred);
+        nodes.push(Node::new(number, name.clone(), desired, old_nodes, &mut rng));
     }
     let mut power_loss_at =
         if rng.one_in(2) { Some(EDIT_AT + rng.time(EDIT_SPREAD)) } else { None };
+    let loss = if rng.one_in(2) { rng.between(1, HIGHEST_LOSS) } else { 0 };
     // Only the successor of a lost or releasing owner installs addresses without probes, and the default group is never released.
-    let has_successors = power_loss_at.is_some() || before != Grouping::Default;
+    // Where frames are lost, any owner may be taken for lost.
+    let has_successors = power_loss_at.is_some() || before != Grouping::Default || loss > 0;
     let mut checker = Checker {
         seed,
         longest_overlap: if has_successors { LONGEST_OVERLAP } else { Duration::ZERO },
         correct_at: vips.iter().map(|vip| (*vip, EDIT_AT)).collect(),
+        lost_at: BTreeMap::new(),
+        settled_on: BTreeMap::new(),
     };
+    let ends_preferred = preferred.is_some() && after != Grouping::Default;
+    let end = if ends_preferred { PREFERRED_BY } else { SETTLED_AT };
 
     let mut sent: Vec<Frame> = Vec::new();
     let mut at = Duration::ZERO;
-    while at < END {
+    while at < end {
         at += STEP;
         let now = Time::at(at);
         if power_loss_at.take_if(|due| *due <= at).is_some() {
@@ -272,17 +384,28 @@ pub fn run(seed: u64, old_nodes: OldNodes) -> Result<(), Violation> {
         for node in &mut nodes {
             if node.sees_edit_at.take_if(|due| *due <= at).is_some() {
                 node.is_old = old_nodes == OldNodes::All;
-                node.election.handle_input(now, Input::DesiredState(after.desired_state(&vips)));
+                let desired = after.desired_state(&vips, preferred);
+                node.election.handle_input(now, Input::DesiredState(desired));
             }
             for frame in &arrived {
-                node.receive(now, frame, &mut sent);
+                if !node.is_receiver_of(frame) {
+                    continue;
+                }
+                if at < LOSS_ENDS_AT && rng.between(1, 1_000) <= loss {
+                    checker.note_loss(at, frame, node);
+                } else {
+                    node.receive(now, frame, &mut sent);
+                }
             }
             node.run_election(now, &mut sent);
-            node.announce(now, &mut sent);
+            node.announce(now, loss > 0, &mut sent);
         }
         if at >= EDIT_AT {
             checker.check(at, &nodes)?;
         }
+    }
+    if ends_preferred {
+        checker.check_preferred(at, &nodes)?;
     }
     Ok(())
 }

@@ -17,6 +17,7 @@ use simulation::forwarding::{self, Ending};
 use simulation::regrouping::{self, OldNodes};
 use simulation::segment;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// How many runs when nobody says.
 const RUNS: u64 = 2_000;
@@ -186,9 +187,13 @@ fn allocation_is_deterministic() -> Result<()> {
     Ok(())
 }
 
-/// Runs one seed of the segment simulation, and prints its trace if `TRACE` is set.
+/// Runs one seed of the segment simulation, and prints its trace if `TRACE` is set. With
+/// `NO_PREFERRED_NODES=1` it is played as the seeds are that have shown a fault.
 #[expect(clippy::print_stdout, reason = "the trace is the output")]
-fn replay_segment(seed: u64, circumstances: segment::Circumstances) -> Result<()> {
+fn replay_segment(seed: u64, mut circumstances: segment::Circumstances) -> Result<()> {
+    if number("NO_PREFERRED_NODES")?.is_some() {
+        circumstances = circumstances.without_preferences();
+    }
     let (trace, outcome) = segment::tell(seed, circumstances);
     if number("TRACE")?.is_some() {
         println!("{}", trace.join("\n"));
@@ -204,14 +209,18 @@ fn gaps_and_overlaps_stay_within_bounds() -> Result<()> {
     }
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / SEGMENT_SHARE;
     let mut all = segment::Outcome::default();
-    for seed in (0..runs).chain(SEGMENT_REGRESSIONS.iter().copied()) {
+    for seed in 0..runs {
         all = all.and(segment::run(seed, segment::Circumstances::USUAL)?);
+    }
+    for seed in SEGMENT_REGRESSIONS {
+        all = all.and(segment::run(*seed, segment::Circumstances::USUAL.without_preferences())?);
     }
     println!("seeds 0 to {runs}: {all:?}");
     let runs = usize::try_from(runs)?;
     let moves = all.moves;
     assert!(moves.free > runs && moves.silence * 2 > runs, "hardly anything happened: {moves:?}");
     assert!(moves.given > 0 && moves.released > 0 && moves.lapsed > 0, "{moves:?}");
+    assert!(moves.preferred > 0, "nothing went to a preferred node: {moves:?}");
     Ok(())
 }
 
@@ -223,8 +232,11 @@ fn restarting_kernel_soon_yields_to_a_new_owner() -> Result<()> {
     }
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / RESTART_SHARE;
     let mut all = segment::Outcome::default();
-    for seed in (0..runs).chain(RESTART_REGRESSIONS.iter().copied()) {
+    for seed in 0..runs {
         all = all.and(segment::run(seed, restarts)?);
+    }
+    for seed in RESTART_REGRESSIONS {
+        all = all.and(segment::run(*seed, restarts.without_preferences())?);
     }
     println!("seeds 0 to {runs}: {all:?}");
     assert!(
@@ -269,8 +281,11 @@ fn address_moves_only_when_its_owner_cannot_serve_and_no_port_is_shut() -> Resul
         return replay_segment(seed, segment::Circumstances::HARMLESS);
     }
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / SEGMENT_SHARE;
-    for seed in (0..runs).chain(HARMLESS_REGRESSIONS.iter().copied()) {
+    for seed in 0..runs {
         segment::run(seed, segment::Circumstances::HARMLESS)?;
+    }
+    for seed in HARMLESS_REGRESSIONS {
+        segment::run(*seed, segment::Circumstances::HARMLESS.without_preferences())?;
     }
     Ok(())
 }
@@ -429,6 +444,30 @@ fn checker_notices_gaps_and_overlaps() {
         let noticed = (0..300).any(|seed| segment::run(seed, circumstances).is_err());
         assert!(noticed, "{circumstances:?}");
     }
+}
+
+#[test]
+fn checker_notices_missing_announcements_beside_a_restarting_node_under_loss() {
+    let circumstances = segment::Circumstances {
+        announcement_interval: Duration::from_secs(60),
+        ..segment::Circumstances::RESTARTS.without_preferences()
+    };
+    let mut violations = (0..300).filter_map(|seed| segment::run(seed, circumstances).err());
+    assert!(violations.any(|violation| {
+        let loss = violation.sentence.split_once("(Restarting, loss ").map(|(_, loss)| loss);
+        let loss = loss.and_then(|loss| loss.trim_end_matches(')').parse::<u64>().ok());
+        loss.is_some_and(|loss| loss >= 150)
+    }));
+}
+
+#[test]
+fn checker_notices_claim_that_stays_away_from_its_preferred_node() {
+    let circumstances = segment::Circumstances {
+        preferences: segment::Preferences::Untold,
+        ..segment::Circumstances::USUAL
+    };
+    let mut violations = (0..100).filter_map(|seed| segment::run(seed, circumstances).err());
+    assert!(violations.any(|violation| violation.sentence.contains("not on a preferred node")));
 }
 
 #[test]

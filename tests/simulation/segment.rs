@@ -15,7 +15,8 @@
 //! What must hold is stated in `time_limits`, with the reason of each bound:
 //!
 //! 1. two nodes whose processes run and hear each other never both answer for longer than a hello interval and its way;
-//!    where one of them stands still, never longer than the fence;
+//!    where one of them stands still, never longer than the fence; where one restarts, never longer
+//!    than until an announcement of the other arrives;
 //! 2. while a node that may have a claim hears somebody, the claim has an answer, but for the deadline, the steps of the
 //!    ranks and the fence;
 //! 3. where nothing fails and up to 5 % of the frames are lost, nothing moves; a fault that repeats moves a claim less
@@ -25,6 +26,7 @@
 //! 6. a standby that was cut off and comes back takes nothing from the owner, with hellos and without;
 //! 7. no node sends more ARP or NDP than its budget;
 //! 8. no address leaves an owner that can serve it, and it leaves one that has lost the API or etcd alone;
+//! 9. a claim goes to a preferred node after a minute, not sooner, and stays there;
 //!
 //! and claims that are to be spread are spread evenly in the end.
 
@@ -38,6 +40,7 @@ mod host;
 mod network;
 mod output_hash;
 mod ownership_checker;
+mod preferred_nodes;
 mod process;
 mod raft;
 mod scenario;
@@ -74,10 +77,25 @@ pub struct Circumstances {
     pub kernels_answer: bool,
     /// Whether what a process owns is put onto its interface, and taken off.
     pub places: bool,
+    /// Time between announcements of an address that has been there for long, where there are few.
+    pub announcement_interval: Duration,
     /// What records the owner.
     pub records: Records,
     /// Which faults happen.
     pub faults: FaultMix,
+    /// Whether claims prefer nodes.
+    pub preferences: Preferences,
+}
+
+/// Whether claims of Services in a cluster prefer nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Preferences {
+    /// In no run. Seeds that have shown a fault without them are played like this.
+    Never,
+    /// In some runs.
+    Drawn,
+    /// In the same runs, but nodes are not told. The checks have to fail then.
+    Untold,
 }
 
 /// Which faults happen.
@@ -111,8 +129,10 @@ impl Circumstances {
         fences: true,
         kernels_answer: true,
         places: true,
+        announcement_interval: Duration::from_secs(3),
         records: Records::Leases,
         faults: FaultMix::All,
+        preferences: Preferences::Drawn,
     };
     /// The same outside a cluster.
     pub const STANDALONE: Self = Self { records: Records::Raft, ..Self::USUAL };
@@ -126,6 +146,12 @@ impl Circumstances {
     pub const fn standby_cut(seed: u64) -> Self {
         let usual = if seed.is_multiple_of(2) { Self::USUAL } else { Self::STANDALONE };
         Self { faults: FaultMix::StandbyCut { has_hellos: seed % 4 < 2 }, ..usual }
+    }
+
+    /// The same without preferred nodes.
+    #[must_use]
+    pub const fn without_preferences(self) -> Self {
+        Self { preferences: Preferences::Never, ..self }
     }
 
     fn has_hellos(self) -> bool {
@@ -148,6 +174,8 @@ pub struct Moves {
     pub lapsed: usize,
     /// The process before had it, and its kernel went on answering.
     pub restarted: usize,
+    /// Of those that the owner asked for: it went to a preferred node, after all faults.
+    pub preferred: usize,
 }
 
 /// What a run was like.
@@ -178,6 +206,7 @@ impl Outcome {
                 released: one.released + two.released,
                 lapsed: one.lapsed + two.lapsed,
                 restarted: one.restarted + two.restarted,
+                preferred: one.preferred + two.preferred,
             },
             hellos: self.hellos + other.hellos,
             gap: self.gap.max(other.gap),
@@ -209,6 +238,8 @@ enum SimEvent {
     Sync(usize),
     /// A node writes and reads records.
     Records(usize, u64),
+    /// Claims get preferred nodes.
+    Prefers,
     /// A fault.
     Fault,
     /// The one fault of this run.
@@ -298,6 +329,7 @@ impl Run {
             FaultMix::Harmless => scene.with_switch(&mut rng),
             FaultMix::StandbyCut { .. } => scene.with_standby(),
         };
+        let scene = scene.with_preferences(seed, circumstances);
         let name = |who: usize| NodeName(format!("n{who}"));
         let mut nodes: Vec<_> = scene
             .intervals
@@ -349,6 +381,12 @@ impl Run {
             self.plan(delay, SimEvent::Renews(who));
         }
         self.plan(ms(1), SimEvent::OthersSpeak);
+        // A harmless run first finds its owner, which has to be among the preferred nodes.
+        if let Some(at) = self.scene.preferred_from
+            && self.circumstances.faults != FaultMix::Harmless
+        {
+            self.plan(at, SimEvent::Prefers);
+        }
         // The bounds are those of a segment that carries hellos.
         if self.circumstances.has_hellos() {
             self.plan(SAMPLE_INTERVAL, SimEvent::Look);
@@ -436,6 +474,7 @@ impl Run {
         self.judge.disturbed = self.now;
         match what {
             SimEvent::Fault => self.fault(),
+            SimEvent::Prefers => self.draw_preferred_nodes(None),
             SimEvent::Cut => self.cut_owner(),
             SimEvent::Repeats => self.repeat(),
             SimEvent::Mends(number) => {

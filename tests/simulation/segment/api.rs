@@ -2,7 +2,7 @@
 
 use super::process::ms_between;
 use super::scenario::ms;
-use super::{Records, Run, SimEvent};
+use super::{Preferences, Records, Run, SimEvent};
 use announcer_core::election::Input;
 use announcer_core::model::hello::{CandidateGroups, Epoch, GroupId, GroupName};
 use announcer_core::model::interface_input::DesiredState;
@@ -14,7 +14,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::Vip;
-use types::kubernetes::{NodeHealthByRole, Role};
+use types::kubernetes::{NodeHealthByRole, NodeName, Role};
 
 /// How long a record holds after it was last seen to change.
 pub(super) const LEASE: Duration = Duration::from_secs(5);
@@ -30,6 +30,7 @@ pub(super) struct Claim {
     /// How many of the addresses are wanted.
     pub(super) wanted_vips: usize,
     pub(super) nodes: EligibleNodes,
+    pub(super) preferred_nodes: BTreeSet<NodeName>,
     /// Whether there is such a Service now.
     pub(super) exists: bool,
     role: Role,
@@ -62,18 +63,23 @@ impl Claim {
             vips: vips.collect(),
             wanted_vips: addresses,
             nodes: EligibleNodes::All,
+            preferred_nodes: BTreeSet::new(),
             exists: true,
             role,
         }
     }
 
-    fn candidacy(&self) -> VipGroup {
+    fn candidacy(&self, preferences: Preferences) -> VipGroup {
+        let preferred_nodes = match preferences {
+            Preferences::Drawn => self.preferred_nodes.clone(),
+            Preferences::Never | Preferences::Untold => BTreeSet::new(),
+        };
         let vips = self.vips.iter().take(self.wanted_vips).copied().collect();
         VipGroup {
             name: self.name.clone(),
             vips,
             nodes: self.nodes.clone(),
-            preferred_nodes: Arc::default(),
+            preferred_nodes: Arc::new(preferred_nodes),
             services: BTreeSet::new(),
             role: self.role,
             routed: false,
@@ -158,13 +164,7 @@ impl Api {
     }
 
     /// A node writes that it has a claim: never to a lower epoch, and never over somebody who is alive and may be right.
-    fn own(
-        &mut self,
-        claim: usize,
-        node: &types::kubernetes::NodeName,
-        epoch: Epoch,
-        now: Duration,
-    ) {
+    fn own(&mut self, claim: usize, node: &NodeName, epoch: Epoch, now: Duration) {
         let free = match self.leases.get(&claim) {
             None => true,
             Some(lease) => match &lease.holder {
@@ -185,8 +185,9 @@ impl Run {
     /// Something that nodes are told has changed.
     pub(super) fn change(&mut self) {
         let claims = self.claims.iter().filter(|claim| claim.exists);
-        self.api.candidacies =
-            Arc::new(claims.map(|claim| (claim.id, Arc::new(claim.candidacy()))).collect());
+        let preferences = self.circumstances.preferences;
+        let candidacies = claims.map(|claim| (claim.id, Arc::new(claim.candidacy(preferences))));
+        self.api.candidacies = Arc::new(candidacies.collect());
         self.api.version += 1;
         for who in 0..self.nodes.len() {
             let longest = if self.in_trouble() && self.rng.one_in(8) { 3_000 } else { 100 };

@@ -24,6 +24,7 @@ pub fn bounds_table() -> String {
     let (any, lossy_gap) = (clean.gap(), lossy.gap());
     let both = |bound: fn(&Run) -> Duration| [bound(&clean), bound(&lossy)];
     let heard = both(|run| run.overlap_at(INTERVAL, true));
+    let restarting = rounded_up(lossy.overlap_restarting()) + " after a lost announcement";
     let rows = [
         ("cable, power or kernel of the owner", [clean.gap_after_silence(), lossy_gap], heard),
         ("the owner and three more nodes at once", [clean.gap_after_rack(), lossy_gap], heard),
@@ -67,8 +68,11 @@ pub fn bounds_table() -> String {
         ("several faults; candidates hear only the router", both(Run::gap_by_lease), heard),
     ];
     let lines = rows.map(|(fault, [gap, lossy_gap], [overlap, lossy_overlap])| {
-        let cells = [gap, overlap, lossy_gap, lossy_overlap].map(rounded_up);
-        format!("| {fault} | {} |\n", cells.join(" | "))
+        let cells = [gap, overlap, lossy_gap].map(rounded_up).join(" | ");
+        if lossy_overlap == lossy.overlap_restarting() {
+            return format!("| {fault} | {cells} | {restarting} |\n");
+        }
+        format!("| {fault} | {cells} | {} |\n", rounded_up(lossy_overlap))
     });
     HEADER.to_owned() + &lines.concat()
 }

@@ -313,8 +313,11 @@ impl Run {
         self.change();
     }
 
-    /// A Service comes, goes, gets another address, or other endpoints.
+    /// A Service comes, goes, gets another address, other endpoints, or other preferred nodes.
     fn edit(&mut self) {
+        if self.scene.preferred_from.is_some_and(|from| from <= self.now) && self.rng.one_in(3) {
+            return self.draw_preferred_nodes(None);
+        }
         let number = self.rng.between(0, self.claims.len().saturating_sub(1));
         let deed = self.rng.between(0, 3);
         let mut only = BTreeMap::new();

@@ -86,7 +86,7 @@ impl Run {
         }
     }
 
-    /// Invariants 3, 4 and 5, and evenness.
+    /// Invariants 3, 4, 5 and 9, and evenness.
     pub(super) fn check_peace(&mut self) -> Result<(), Violation> {
         let claims = u32::try_from(self.claims.len()).unwrap_or(u32::MAX);
         let pace = u32::try_from(PLANNED_MOVES).unwrap_or(1);
@@ -101,6 +101,7 @@ impl Run {
         settle_time += self.extra_settle_time;
         self.judge.still_from = Some(self.now + settle_time);
         self.play(self.now + settle_time + self.scene.quiet_period)?;
+        self.await_preferred_nodes()?;
         self.check_silences()?;
         self.check_records()?;
         self.check_remains()?;
@@ -118,7 +119,7 @@ impl Run {
                 && self.judge.having(number) & !answering == self.remains_of_the_dead(number)
                 && self.has_whole(answering, number);
             let lasted = self.judge.odd_for(number, right, self.now);
-            if lasted.is_some_and(|lasted| lasted >= self.oddness()) {
+            if lasted.is_some_and(|lasted| lasted >= self.oddness(number)) {
                 let having = self.judge.having(number);
                 return self.wrong(format!(
                     "in peace c{number} should have {expected} owner; {:?} own it, {:?} answer, {:?} have it",
@@ -131,8 +132,12 @@ impl Run {
     }
 
     /// How long a claim may be between two owners: not at all, but where claims are moved on purpose.
-    fn oddness(&self) -> Duration {
-        if self.scene.spread { self.overlap_heard(0, 0, true) + ms(200) } else { Duration::ZERO }
+    fn oddness(&self, claim: usize) -> Duration {
+        let prefers = self.claims.get(claim).is_some_and(|claim| !claim.preferred_nodes.is_empty());
+        if self.scene.spread || prefers {
+            return self.overlap_heard(0, 0, true) + ms(200);
+        }
+        Duration::ZERO
     }
 
     /// What is left in kernels whose process is gone for good, and may not answer.

@@ -43,6 +43,9 @@ impl Run {
     /// Plays some faults that leave the owner able to serve, and then one that does not.
     pub(super) fn play_harmless_faults(&mut self) -> Result<(), Violation> {
         let owner = self.only_owner()?;
+        if self.scene.preferred_from.is_some() {
+            self.draw_preferred_nodes(Some(owner));
+        }
         for who in 0..self.scene.nodes {
             let phase = self.rng.time(self.scene.access_schedule().interval);
             self.plan(phase, SimEvent::ChecksAccess(who));

@@ -263,6 +263,8 @@ impl Run {
             if loss == 0 || self.rng.next() % 1_000 >= loss {
                 let at = self.arrival(from, to);
                 self.queue.plan(at, SimEvent::Arrives(to, Rc::clone(&frame)));
+            } else if let Said::Announcement(ip) | Said::RouterRequest(ip) = frame.said {
+                self.note_lost_announcement(from, to, ip);
             }
         }
     }

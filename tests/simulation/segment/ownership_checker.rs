@@ -5,6 +5,7 @@ use super::network::{GATEWAY, Hosts, Path, each, only};
 use super::time_limits::{OVERLAP_BOTH_RESTARTING, STRANGER};
 use announcer_core::model::vip_groups::TakeoverReason;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 use types::kubernetes::NodeName;
 
@@ -58,8 +59,16 @@ impl Cut {
     }
 }
 
-/// Since when two nodes both answer, and on which path: how they hear each other, and at which loss.
-type Overlap = (Duration, (Hearing, u64));
+/// Two nodes that both answer for a claim.
+#[derive(Debug, Clone, Copy)]
+struct Overlap {
+    /// How they hear each other, and at which loss.
+    path: (Hearing, u64),
+    /// When it began on that path.
+    since: Duration,
+    /// The start of the time that is compared with the bound.
+    counts_from: Duration,
+}
 
 /// How two nodes that both answer know of each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -207,11 +216,13 @@ impl Run {
             };
             // A bound is for one path and one loss: time in which hellos were lost does not count against that of a clean segment.
             let (now, path) = (self.now, (hearing, self.loss));
-            let open = self.judge.overlaps.entry((claim, one, other)).or_insert((now, path));
-            if open.1 != path {
-                *open = (now, path);
+            let new = Overlap { path, since: now, counts_from: now };
+            let open = self.judge.overlaps.entry((claim, one, other)).or_insert(new);
+            if open.path != path {
+                *open = new;
             }
-            let lasted = now.saturating_sub(open.0);
+            let lasted = now.saturating_sub(open.since);
+            let counted = now.saturating_sub(open.counts_from);
             let bound = match hearing {
                 Hearing::Multicast => self.overlap_heard(one, other, true),
                 Hearing::Unicast => self.overlap_heard(one, other, false),
@@ -230,10 +241,27 @@ impl Run {
             if hearing == Hearing::Restarting {
                 self.outcome.restart_overlap = self.outcome.restart_overlap.max(lasted);
             }
-            if lasted > bound {
+            if counted > bound {
+                let loss = self.loss;
                 self.wrong(format!(
-                    "n{one} and n{other} both answer for c{claim} for {lasted:?}, more than {bound:?} ({hearing:?})"
+                    "n{one} and n{other} both answer for c{claim} for {counted:?}, more than \
+                     {bound:?} ({hearing:?}, loss {loss})"
                 ));
+            }
+        }
+    }
+
+    /// Notes that an announcement of `ip` was lost between two nodes. If it would have silenced the
+    /// kernel of a restarting node, the sender has done its part until the next one is due.
+    pub(super) fn note_lost_announcement(&mut self, from: usize, to: usize, ip: IpAddr) {
+        let Some(receiver) = self.nodes.get(to) else { return };
+        if !receiver.kernel.left_open || !receiver.kernel.has(ip) {
+            return;
+        }
+        for ((_, one, other), overlap) in &mut self.judge.overlaps {
+            let is_their_overlap = (*one, *other) == (from.min(to), from.max(to));
+            if is_their_overlap && overlap.path.0 == Hearing::Restarting {
+                overlap.counts_from = self.now;
             }
         }
     }
@@ -401,7 +429,12 @@ impl Run {
     pub(super) fn judge_move(&mut self, who: usize, claim: usize, cause: &TakeoverReason) {
         let planned = matches!(cause, TakeoverReason::HandedOver(_)) && self.scene.spread;
         let still = self.judge.still_from.is_some_and(|from| self.now >= from);
-        if still && !planned {
+        if still
+            && let TakeoverReason::HandedOver(giver) = cause
+            && self.changes_preference(claim, giver, who)
+        {
+            self.judge_preferred_move(claim, giver, who);
+        } else if still && !planned {
             self.wrong(format!("n{who} takes c{claim} though nothing happens: {cause:?}"));
         }
         if let TakeoverReason::OwnerSilent(owner) = cause {

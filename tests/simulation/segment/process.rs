@@ -77,6 +77,8 @@ pub(super) struct Process {
     pub(super) spoken: Duration,
     /// Nodes of whose present process it has received a hello.
     pub(super) heard: Hosts,
+    /// When it last heard each node say that it is not healthy.
+    pub(super) heard_unhealthy_at: BTreeMap<usize, Duration>,
     /// Whether it is about to end.
     pub(super) leaving: bool,
 }
@@ -194,7 +196,11 @@ impl Run {
             wanted_version: 0,
             placed: InstalledGroups::default(),
             placing: false,
-            announcer: Announcer::new(budget.clone(), self.scene.gateway),
+            announcer: Announcer::new(
+                self.circumstances.announcement_interval,
+                budget.clone(),
+                self.scene.gateway,
+            ),
             budget,
             recent_frames: RecentFrames::default(),
             moved: BTreeMap::new(),
@@ -203,6 +209,7 @@ impl Run {
             raft: Member::new(RecordSync::new(node.name.clone())),
             spoken: node.interval,
             heard: 0,
+            heard_unhealthy_at: BTreeMap::new(),
             leaving: false,
         };
         process.tell(Input::InterfaceChanged(interface));
@@ -275,8 +282,11 @@ impl Run {
         let clock = node.clock(now);
         let own = node.mac;
         if let Some(process) = &mut node.process {
-            if matches!(frame.said, Said::Hello(_)) {
+            if let Said::Hello(hello) = &frame.said {
                 process.heard |= only(frame.from);
+                if !hello.health.services.is_healthy() && process.paused_until <= now {
+                    process.heard_unhealthy_at.insert(frame.from, now);
+                }
             }
             if let Said::RouterReply(ip) = frame.said {
                 process.announcer.on_router_reply(process.time(clock), ip);

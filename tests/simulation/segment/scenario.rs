@@ -81,6 +81,8 @@ pub(super) struct Scenario {
     pub(super) arp_cap: Option<usize>,
     /// The most ARP frames in a second that the switch takes from a node.
     pub(super) port_limit: Option<usize>,
+    /// From when on claims prefer nodes, if they ever do.
+    pub(super) preferred_from: Option<Duration>,
 }
 
 /// How long most runs are watched once nothing may move.
@@ -129,6 +131,7 @@ impl Scenario {
             has_bridges: false,
             arp_cap: None,
             port_limit: None,
+            preferred_from: None,
         };
         scene.direct(rng);
         if !scene.spread && rng.one_in(3) {

@@ -23,6 +23,8 @@ const STATEMENTS: usize = 40;
 pub(super) const DUPLICATE_NAME_HOLD: Duration = ms(3_000);
 /// Claims that are moved on purpose in a second.
 pub(super) const PLANNED_MOVES: usize = 20;
+/// Invariant 9: how long a preferred node is a healthy candidate before it gets a claim (E58).
+pub(super) const PREFERRED_NODE_DELAY: Duration = ms(60_000);
 /// Once faults end, there is one owner within this (invariant 4).
 pub(super) const CONVERGED: Duration = ms(2_000);
 /// The longest pause between the announcements of a new owner.
@@ -50,7 +52,7 @@ impl Run {
 
     /// Hellos until one has arrived for sure: all of them where nothing is lost, and where something is, so many that
     /// all are lost once in 10^9 times.
-    fn hellos_needed(&self) -> u32 {
+    pub(super) fn hellos_needed(&self) -> u32 {
         match self.loss {
             0 => 1,
             1..=10 => 5,
@@ -86,11 +88,14 @@ impl Run {
 
     /// Invariant 1: the process of one of the two restarts, and its kernel answers until it hears an announcement. Those are
     /// further apart with many addresses, and may wait for the budget.
+    ///
+    /// The time counts from the last announcement that was lost on its way to that kernel. A bound
+    /// on the whole overlap would have to allow for so many losses that nothing could exceed it.
     pub(super) fn overlap_restarting(&self) -> Duration {
         let addresses: usize = self.claims.iter().map(|claim| claim.vips.len()).sum();
         let frames = u32::try_from(addresses * 2).unwrap_or(u32::MAX);
         let pause = BURST_PAUSE.max(PERIODIC_SPACING * frames) + BUDGET_WINDOW;
-        (self.overlap_paused() + pause * self.hellos_needed()).min(RESTART_TIME)
+        (self.overlap_paused() + pause).min(RESTART_TIME)
     }
 
     /// The same where its kernel is asked first: what is on its way when the fence closes.

@@ -18,8 +18,6 @@ use types::state_machine::{StateMachine, Time};
 
 /// Addresses are renewed this often.
 const RENEWAL: Duration = Duration::from_secs(20);
-/// Time between announcements of an address that has been there for long, where there are few.
-const ANNOUNCED_EVERY: Duration = Duration::from_secs(3);
 
 /// The real schedule of announcements.
 #[derive(Debug)]
@@ -30,8 +28,8 @@ pub(super) struct Announcer {
 }
 
 impl Announcer {
-    pub(super) fn new(budget: ArpBudget, has_gateway: bool) -> Self {
-        let interval = ArpInterval { duration: ANNOUNCED_EVERY, is_configured: false };
+    pub(super) fn new(interval: Duration, budget: ArpBudget, has_gateway: bool) -> Self {
+        let interval = ArpInterval { duration: interval, is_configured: false };
         let mut schedule = AnnounceSchedule::new(interval, budget);
         let routers = has_gateway.then_some((0, GATEWAY_IPV4)).into_iter().collect();
         schedule.handle_input(Time::START, announce_schedule::Input::RoutersChanged(routers));
