@@ -247,6 +247,20 @@ fn restarting_kernel_soon_yields_to_a_new_owner() -> Result<()> {
 }
 
 #[test]
+fn restarting_kernel_that_was_cut_off_yields_to_the_next_announcement() -> Result<()> {
+    let slow_restart = segment::Circumstances::SLOW_RESTART;
+    if let Some(seed) = number("SEED")? {
+        return replay_segment(seed, slow_restart);
+    }
+    let mut all = segment::Outcome::default();
+    for seed in 0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / RESTART_SHARE {
+        all = all.and(segment::run(seed, slow_restart)?);
+    }
+    assert!(all.restart_overlap > Duration::from_secs(1), "hardly anything happened: {all:?}");
+    Ok(())
+}
+
+#[test]
 fn raft_gaps_and_overlaps_stay_within_bounds() -> Result<()> {
     let standalone = segment::Circumstances::STANDALONE;
     if let Some(seed) = number("SEED")? {
@@ -450,9 +464,9 @@ fn checker_notices_gaps_and_overlaps() {
 fn checker_notices_missing_announcements_beside_a_restarting_node_under_loss() {
     let circumstances = segment::Circumstances {
         announcement_interval: Duration::from_secs(60),
-        ..segment::Circumstances::RESTARTS.without_preferences()
+        ..segment::Circumstances::SLOW_RESTART
     };
-    let mut violations = (0..300).filter_map(|seed| segment::run(seed, circumstances).err());
+    let mut violations = (0..50).filter_map(|seed| segment::run(seed, circumstances).err());
     assert!(violations.any(|violation| {
         let loss = violation.sentence.split_once("(Restarting, loss ").map(|(_, loss)| loss);
         let loss = loss.and_then(|loss| loss.trim_end_matches(')').parse::<u64>().ok());

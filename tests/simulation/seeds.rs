@@ -28,10 +28,11 @@ const NAMED_POOLS: allocation::Circumstances =
 const OTHER_PROGRAMS: allocation::Circumstances =
     allocation::Circumstances { has_other_programs: true, ..allocation::Circumstances::USUAL };
 
-const SIMULATIONS: [(&str, Simulation); 14] = [
+const SIMULATIONS: [(&str, Simulation); 15] = [
     ("election", |seed| election::run(seed).map(drop)),
     ("segment", |seed| segment::run(seed, segment::Circumstances::USUAL).map(drop)),
     ("restarts", |seed| segment::run(seed, segment::Circumstances::RESTARTS).map(drop)),
+    ("slow-restart", |seed| segment::run(seed, segment::Circumstances::SLOW_RESTART).map(drop)),
     ("raft", |seed| segment::run(seed, segment::Circumstances::STANDALONE).map(drop)),
     ("standby", |seed| segment::run(seed, segment::Circumstances::standby_cut(seed)).map(drop)),
     ("harmless", |seed| segment::run(seed, segment::Circumstances::HARMLESS).map(drop)),

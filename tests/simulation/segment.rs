@@ -105,6 +105,9 @@ pub enum FaultMix {
     All,
     /// Restarts, on a segment that splits or loses much: among all faults these seldom meet.
     Restarts,
+    /// The owner restarts slowly, and is cut off for a while meanwhile. So its kernel comes back
+    /// beside a new owner, whose announcements alone can silence it.
+    SlowRestart,
     /// Faults that leave the owner able to serve, and then one that does not.
     Harmless,
     /// A node that owns nothing is cut off from everything, and comes back.
@@ -138,6 +141,8 @@ impl Circumstances {
     pub const STANDALONE: Self = Self { records: Records::Raft, ..Self::USUAL };
     /// Processes restart on a bad segment.
     pub const RESTARTS: Self = Self { faults: FaultMix::Restarts, ..Self::USUAL };
+    /// The kernel of a restarting owner comes back from a split.
+    pub const SLOW_RESTART: Self = Self { faults: FaultMix::SlowRestart, ..Self::USUAL };
     /// Bonds, bridges and switches, and nodes without the API or etcd.
     pub const HARMLESS: Self = Self { faults: FaultMix::Harmless, ..Self::USUAL };
 
@@ -326,6 +331,7 @@ impl Run {
         let scene = match circumstances.faults {
             FaultMix::All => scene,
             FaultMix::Restarts => scene.with_restarts(&mut rng),
+            FaultMix::SlowRestart => scene.with_slow_restart(&mut rng),
             FaultMix::Harmless => scene.with_switch(&mut rng),
             FaultMix::StandbyCut { .. } => scene.with_standby(),
         };
@@ -398,6 +404,9 @@ impl Run {
         }
         if self.circumstances.faults == FaultMix::Harmless {
             return self.play_harmless_faults().map(|()| self.outcome);
+        }
+        if self.circumstances.faults == FaultMix::SlowRestart {
+            self.restart_and_cut_off_owner()?;
         }
         match self.scene.plot {
             FaultPlan::Trouble => {

@@ -3,11 +3,11 @@
 use super::host::Power;
 use super::network::{
     ALL, ARP_ALL, EVERYTHING, Fault, GATEWAY, HELLO_ALL, HELLO_ONE, STRANGER, Said, client_ip,
-    mac_of, only,
+    each, mac_of, only,
 };
 use super::process::ms_between;
 use super::scenario::{FAULTS, ms};
-use super::{FaultMix, Run, SimEvent};
+use super::{FaultMix, Run, SimEvent, Violation};
 use announcer_core::election::Input;
 use announcer_core::model::vip_groups::EligibleNodes;
 use std::collections::BTreeMap;
@@ -239,9 +239,26 @@ impl Run {
         self.step(who);
         self.plan(ms(2_000), SimEvent::Gone(who, life));
         // The next process may wait for its image.
-        let longest = if self.circumstances.faults == FaultMix::Restarts { 20_000 } else { 4_000 };
-        let delay = ms_between(&mut self.rng, 2_100, longest);
+        let (shortest, longest) = match self.circumstances.faults {
+            FaultMix::Restarts => (2_100, 20_000),
+            FaultMix::SlowRestart => (20_000, 29_000),
+            _ => (2_100, 4_000),
+        };
+        let delay = ms_between(&mut self.rng, shortest, longest);
         self.plan(delay, SimEvent::Starts(who));
+    }
+
+    /// The owner of the first claim begins to restart, and then loses its port for some seconds.
+    pub(super) fn restart_and_cut_off_owner(&mut self) -> Result<(), Violation> {
+        // Under loss a claim may be between two owners just now.
+        let owner = each(self.judge.owners(0)).next().unwrap_or_default();
+        self.judge.disturbed = self.now;
+        self.leave(owner);
+        let delay = ms_between(&mut self.rng, 100, 2_000);
+        self.play(self.now + delay)?;
+        let length = ms_between(&mut self.rng, 500, 10_000);
+        self.fault_of(7, owner, length);
+        Ok(())
     }
 
     /// The cable is pulled, and the node sees it.

@@ -1,6 +1,7 @@
 //! What a run is like: how many nodes, what is wanted of them, and what is to happen.
 
 use crate::rng::Rng;
+use announcer_core::model::vip_groups::RESTART_TIME;
 use std::time::Duration;
 use types::kubernetes::Role;
 
@@ -145,7 +146,7 @@ impl Scenario {
     pub(super) fn with_restarts(mut self, rng: &mut Rng) -> Self {
         (self.plot, self.quiet_period) = (FaultPlan::Trouble, QUIET_PERIOD);
         self.direct_trouble(rng);
-        self.loss = if rng.one_in(3) { 0 } else { 150 + rng.next() % 151 };
+        self.loss = restart_loss(rng);
         for (kind, liking) in self.likings.iter_mut().enumerate() {
             *liking = RESTART_FAULT_WEIGHTS
                 .iter()
@@ -153,6 +154,16 @@ impl Scenario {
                 .map_or(0, |entry| entry.1);
         }
         self
+    }
+
+    /// A few of the same nodes with one claim, at the same losses, for as long as a restart may last.
+    pub(super) fn with_slow_restart(self, rng: &mut Rng) -> Self {
+        let mut scene = self.with_standby();
+        scene.plot = FaultPlan::Trouble;
+        scene.trouble = (ms(3_000), ms(3_000) + RESTART_TIME);
+        scene.faults = 0;
+        scene.loss = restart_loss(rng);
+        scene
     }
 
     /// Fills in what the plot decides.
@@ -206,6 +217,11 @@ impl Scenario {
             *liking = rng.between(0, 3).pow(2);
         }
     }
+}
+
+/// None, or in two runs of three 15 to 30 %.
+fn restart_loss(rng: &mut Rng) -> u64 {
+    if rng.one_in(3) { 0 } else { 150 + rng.next() % 151 }
 }
 
 /// Mostly a few.
