@@ -4,6 +4,10 @@
 set -eu
 : "${vipAddress:?say which address, as vipAddress=192.168.0.75}"
 : "${vipInterface:?say which interface it is announced on, as vipInterface=eth0}"
+# vipCheckPorts names further ports of the control plane, such as 9345 for RKE2.
+checks=${vipCheckPorts:+"
+        - name: control_plane_health_check_ports
+          value: \"$vipCheckPorts\""}
 cat <<YAML
 apiVersion: v1
 kind: ServiceAccount
@@ -121,7 +125,7 @@ spec:
         - name: vip_arp
           value: "true"
         - name: port
-          value: "6443"
+          value: "6443"$checks
         - name: vip_interface
           value: "$vipInterface"
         - name: cp_enable

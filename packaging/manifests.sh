@@ -22,6 +22,10 @@ flags=(--controlplane --address vip-address --interface vip-interface --inCluste
 set -eu
 : "${vipAddress:?say which address, as vipAddress=192.168.0.75}"
 : "${vipInterface:?say which interface it is announced on, as vipInterface=eth0}"
+# vipCheckPorts names further ports of the control plane, such as 9345 for RKE2.
+checks=${vipCheckPorts:+"
+        - name: control_plane_health_check_ports
+          value: \"$vipCheckPorts\""}
 cat <<YAML
 HEAD
   # The script that is printed expands them.
@@ -30,6 +34,6 @@ HEAD
     "$kube_vip" manifest rbac "${flags[@]}"
     echo ---
     "$kube_vip" manifest daemonset "${flags[@]}"
-  } | sed 's/"vip-address"/"$vipAddress"/; s/"vip-interface"/"$vipInterface"/'
+  } | sed 's/"vip-address"/"$vipAddress"/; s/"vip-interface"/"$vipInterface"/; s/value: "6443"$/&$checks/'
   echo YAML
 } >manifests/k3s.sh

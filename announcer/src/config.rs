@@ -109,6 +109,8 @@ pub struct DaemonConfig {
     pub arp_max_rate: Option<usize>,
     /// Health check of the control plane, instead of the readiness of the API server on this host.
     pub health_check: Option<ControlPlaneHealthCheck>,
+    /// Ports of the control plane on this host that are checked in addition.
+    pub health_check_ports: BTreeSet<u16>,
     /// Address of metrics, status and probes; `None` if off.
     pub http_address: Option<SocketAddr>,
     /// Additional address that serves only probes.
@@ -496,6 +498,7 @@ fn build_config(
         arp_interval: arp_interval(options),
         arp_max_rate: options.configured(&ARP_MAX_RATE),
         health_check: control_plane::health_check(options),
+        health_check_ports: control_plane::health_check_ports(options, standalone.is_some()),
         http_address,
         probes_address: probes_address(options, http_address),
         kubeconfig_search: kubeconfig_search(options, port),

@@ -2,11 +2,13 @@
 
 mod access;
 mod cluster_link;
+mod local_ports;
 mod reason;
 
 use crate::config::control_plane::ControlPlaneHealthCheck;
 use crate::context::Context;
 use crate::daemon::Daemon;
+use crate::health::local_ports::LocalPorts;
 use crate::health::reason::ReasonReporter;
 use announcer_core::health::api_server::{
     API_SERVER_PROBE_TIMEOUT, ApiServerMonitor, Input, Output, ProbeResponse, UNRESPONSIVE_AFTER,
@@ -39,6 +41,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     cluster_link::start(context, daemon);
     let local_server = context.cluster.as_ref().and_then(|cluster| cluster.local.clone());
     if let Some(server) = local_server.filter(|_| config.planner.control_plane.is_some()) {
+        let search = LocalPorts::new(context).follow_api_server(server.clone());
+        daemon.spawn("API server search", search);
         daemon.spawn("API server probe", run_api_server_probe(server, context.clock, events_tx()));
     }
     // Outside a cluster a reload may bring the first VIP.
@@ -159,8 +163,8 @@ fn log_startup_hint(server: &LocalApiServer, reason: &str) {
         address = %server.address(), path = READYZ_PATH, reason = reason,
         "API server on this host has not been healthy yet, so this node takes the control plane's \
          address only if no other control-plane node can; if the server is running, check that \
-         its --bind-address is unset, 0.0.0.0 or ::, and that --port of kube-vip is the server's \
-         port"
+         --port of kube-vip is the server's port, and set kubernetes_addr to the server's \
+         --bind-address if it has one"
     );
 }
 

@@ -85,6 +85,24 @@ fn services_and_control_plane_have_separate_objects() {
 }
 
 #[test]
+fn k3s_script_and_program_pass_on_the_ports_for_rke2() {
+    let output = std::process::Command::new("sh")
+        .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../manifests/k3s.sh"))
+        .envs([("vipAddress", "192.0.2.10"), ("vipInterface", "eth0"), ("vipCheckPorts", "9345")])
+        .output()
+        .unwrap();
+    let command =
+        "daemonset --controlplane --address 192.0.2.10 --controlPlaneHealthCheckPorts 9345";
+    let arguments: Vec<_> = command.split(' ').map(str::to_owned).collect();
+    let printed = generate("manifest", &arguments, &Environment::default()).unwrap().yaml;
+    let variable =
+        "\n        - name: control_plane_health_check_ports\n          value: \"9345\"\n";
+    for manifest in [String::from_utf8(output.stdout).unwrap(), printed] {
+        assert!(manifest.contains(variable), "{manifest}");
+    }
+}
+
+#[test]
 fn k3s_script_prints_same_as_program() {
     let (address, interface) = ("192.0.2.10", "ens192");
     let output = std::process::Command::new("sh")

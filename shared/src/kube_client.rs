@@ -28,6 +28,7 @@ use crate::retry::RetryAfterLayer;
 use hyper::Uri;
 use std::fmt;
 use std::fs::Metadata;
+use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -123,14 +124,14 @@ fn build_connection(
     let client = |service| {
         kube::Client::new(requests.layer(RetryAfterLayer.layer(service)), DEFAULT_NAMESPACE)
     };
-    let local = |port| {
+    let local = |address| {
         let client = client(ReauthService::local(Arc::clone(credentials)));
-        LocalApiServer::new(Arc::clone(credentials), port, client)
+        LocalApiServer::new(Arc::clone(credentials), address, client)
     };
     KubeConnection {
         client: client(ReauthService::new(Arc::clone(credentials))),
         servers: credentials.servers(),
-        local: credentials.local_port().map(local),
+        local: credentials.local_address.clone().map(local),
     }
 }
 
@@ -319,7 +320,7 @@ pub struct KubeClientOptions {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ServerOverrides {
     /// Port of the API server on this host, if there is one. The kubeconfig of a control-plane node names the
-    /// VIP, which must come up while no server can be reached at it: 127.0.0.1 is tried first, then the other
+    /// VIP, which must come up while no server can be reached at it: this host is tried first, then the other
     /// API servers, then the server in the kubeconfig.
     pub local_port: Option<u16>,
     /// Address of the API server; overrides everything else.
@@ -329,6 +330,14 @@ pub struct ServerOverrides {
 /// URL of an API server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerAddress(pub(super) Uri);
+
+impl ServerAddress {
+    /// Returns the host, unless it is a name.
+    #[must_use]
+    pub fn ip(&self) -> Option<IpAddr> {
+        self.0.host()?.trim_matches(['[', ']']).parse().ok()
+    }
+}
 
 /// The text is not an address of an API server.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

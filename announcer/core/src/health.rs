@@ -4,4 +4,5 @@ pub mod access;
 pub mod api_server;
 pub mod checks;
 pub mod cluster_link;
+pub mod local_addresses;
 pub mod options;

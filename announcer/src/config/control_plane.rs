@@ -5,14 +5,15 @@ use crate::config::services::SERVICES;
 use crate::config::standalone::StandaloneConfig;
 use announcer_core::dns::options::DNS_MODE;
 use announcer_core::health::options::{
-    HEALTH_CHECK_CA_FILE, HEALTH_CHECK_PERIOD, HEALTH_CHECK_THRESHOLD, HEALTH_CHECK_TIMEOUT,
+    HEALTH_CHECK_CA_FILE, HEALTH_CHECK_PERIOD, HEALTH_CHECK_PORTS, HEALTH_CHECK_THRESHOLD,
+    HEALTH_CHECK_TIMEOUT,
 };
 use announcer_core::leases::options::{LEASE_ANNOTATIONS, LEASE_NAME};
 use announcer_core::model::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::options::parse_port;
 use shared::kube_client::local_api_server::HealthUrl;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 use types::address::{Vip, parse_dns_name};
@@ -44,7 +45,7 @@ define_settings! {
         DETECT_CONTROL_PLANE: bool {
             flag: "autodetectcp", variable: "cp_detect", keys: &["detectControlPlane"],
             kind: Bool, default: "false", parser: parse_go_bool,
-            help: "No effect: the API server of this node is always found at 127.0.0.1.",
+            help: "No effect: the API server of this node is always searched for.",
         }
         HEALTH_CHECK_URL: HealthUrl {
             flag: "controlPlaneHealthCheckAddress", variable: "control_plane_health_check_address",
@@ -166,6 +167,20 @@ pub(super) fn health_check(options: &mut ParsedSettings) -> Option<ControlPlaneH
     let threshold = options.get(&HEALTH_CHECK_THRESHOLD);
     let ca_file = options.text(&HEALTH_CHECK_CA_FILE).map(PathBuf::from);
     Some(ControlPlaneHealthCheck { url: url?, ca_file, period, timeout, threshold })
+}
+
+/// Returns the further ports that are checked. Outside a cluster each VIP has checks of its own.
+pub(super) fn health_check_ports(
+    options: &mut ParsedSettings,
+    is_standalone: bool,
+) -> BTreeSet<u16> {
+    let ports = options.configured(&HEALTH_CHECK_PORTS).unwrap_or_default();
+    if is_standalone && !ports.is_empty() {
+        let message = "control_plane_health_check_ports has no effect outside a cluster; give the VIP a healthCheck";
+        options.warnings.push(message.to_owned());
+        return BTreeSet::new();
+    }
+    ports
 }
 
 #[cfg(test)]

@@ -48,7 +48,7 @@ define_settings! {
             default_description: "from the kubeconfig",
             parser: |text| parse_as(text, "a URL, such as https://192.0.2.1:6443"),
             value_name: "URL",
-            help: "URL of the API server.",
+            help: "URL of the API server. If it has an IP address of this node, the health check also looks for the node's own server there.",
         }
         CONFIG_FILE: String {
             flag: "config-file", variable: "config_file", keys: &["configFile"],

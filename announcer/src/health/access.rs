@@ -1,9 +1,11 @@
 //! Checks of what a node of a cluster needs from other hosts: etcd, the API and a BGP session.
+//! Further ports of the control plane are checked alike, because they may be closed on all nodes.
 //!
 //! The first two read a Lease, which no API server answers from its cache. `/readyz` may repeat an earlier result for etcd.
 
 use crate::context::Context;
 use crate::daemon::Daemon;
+use crate::health::local_ports::LocalPorts;
 use crate::health::reason::ReasonReporter;
 use announcer_core::bgp::session_health::WantedSessions;
 use announcer_core::health::access::{
@@ -33,6 +35,13 @@ pub(super) fn start(context: &Context, daemon: &mut Daemon) {
         let lease = control_plane.lease.clone();
         let check = move || check_etcd(server.clone(), lease.clone());
         daemon.spawn("etcd check", run_access_check(Need::Etcd, FAST_SCHEDULE, check, events_tx()));
+    }
+    let ports = context.config.health_check_ports.clone();
+    if config.control_plane.is_some() && !ports.is_empty() {
+        let local_ports = LocalPorts::new(context);
+        let check = move || local_ports.clone().check(ports.clone());
+        let task = run_access_check(Need::Ports, FAST_SCHEDULE, check, events_tx());
+        daemon.spawn("port check", task);
     }
     if config.services {
         let client = cluster.client.clone();

@@ -36,8 +36,8 @@ use tower::{BoxError, Layer, Service, ServiceExt};
 #[derive(Debug, Clone, Default)]
 pub struct ApiServers {
     addresses_tx: watch::Sender<Vec<SocketAddr>>,
-    /// Port of the server on this host, which this clone tries while no server is known.
-    local_port: Option<u16>,
+    /// The server on this host, which this clone tries while no server is known.
+    local: Option<LocalServerAddress>,
 }
 
 impl ApiServers {
@@ -57,17 +57,17 @@ impl ApiServers {
 
     /// Falls back to the server on this host while no server is known. Without kube-proxy the address of the Service
     /// `kubernetes` leads nowhere, and its endpoints could never be read.
-    pub(super) fn with_local_fallback(self, local_port: Option<u16>) -> Self {
-        Self { local_port, ..self }
+    pub(super) fn with_local_fallback(self, local: Option<LocalServerAddress>) -> Self {
+        Self { local, ..self }
     }
 
     /// All addresses to try: `first`, then the others.
     fn with_first(&self, first: SocketAddr) -> Vec<SocketAddr> {
         let addresses = self.addresses_tx.borrow();
         if addresses.is_empty()
-            && let Some(port) = self.local_port
+            && let Some(local) = &self.local
         {
-            return vec![first, local_address(port)];
+            return vec![first, local.get()];
         }
         std::iter::once(first)
             .chain(addresses.iter().copied().filter(|address| *address != first))
@@ -79,7 +79,7 @@ impl ApiServers {
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time limit for a connection when there are other servers to try.
 const ALTERNATIVE_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// Time limit for a connection on loopback.
+/// Time limit for a connection within this host.
 const LOCAL_CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 /// Time limit for the response head.
 const RESPONSE_HEAD_TIMEOUT: Duration = Duration::from_secs(15);
@@ -105,10 +105,10 @@ pub(super) enum ServerOrder {
     /// This address first, then the known servers; the certificate is verified for the server in the
     /// configuration.
     ClusterService(SocketAddr, ApiServers),
-    /// This port on this host first, then the known servers, then the server in the configuration.
-    LocalFirst(u16, ApiServers, LocalServerHealth),
-    /// Only this port on this host.
-    LocalOnly(u16),
+    /// The server on this host first, then the known servers, then the server in the configuration.
+    LocalFirst(LocalServerAddress, ApiServers, LocalServerHealth),
+    /// Only the server on this host.
+    LocalOnly(LocalServerAddress),
 }
 
 impl ServerOrder {
@@ -121,10 +121,10 @@ impl ServerOrder {
         match self {
             Self::Configured => configured_url,
             Self::ClusterService(first, _) => format!("{first}, then its endpoints"),
-            Self::LocalFirst(port, ..) => {
-                format!("{}, then other API servers, then {configured_url}", local_address(*port))
+            Self::LocalFirst(local, ..) => {
+                format!("{}, then other API servers, then {configured_url}", local.get())
             }
-            Self::LocalOnly(port) => local_address(*port).to_string(),
+            Self::LocalOnly(local) => local.get().to_string(),
         }
     }
 }
@@ -163,7 +163,7 @@ pub(super) fn build_http_service(
             FailoverConnector {
                 known_servers: Some(known_servers(
                     &config,
-                    first,
+                    FirstServer::Fixed(first),
                     servers,
                     None,
                     ALTERNATIVE_CONNECT_TIMEOUT,
@@ -171,14 +171,14 @@ pub(super) fn build_http_service(
                 configured: None,
             }
         }
-        ServerOrder::LocalFirst(port, servers, health) => {
+        ServerOrder::LocalFirst(local, servers, health) => {
             let configured =
                 Some((configured_url, build_connector(&config, CONNECT_TIMEOUT, proxy.as_ref())?));
             config.tls_server_name.get_or_insert_with(|| COMMON_SERVER_NAME.to_owned());
             FailoverConnector {
                 known_servers: Some(known_servers(
                     &config,
-                    local_address(port),
+                    FirstServer::Local(local),
                     servers,
                     Some(health),
                     ALTERNATIVE_CONNECT_TIMEOUT,
@@ -186,20 +186,46 @@ pub(super) fn build_http_service(
                 configured,
             }
         }
-        ServerOrder::LocalOnly(port) => {
+        ServerOrder::LocalOnly(local) => {
             config.tls_server_name.get_or_insert_with(|| COMMON_SERVER_NAME.to_owned());
             let servers = ApiServers::default();
-            let known_servers =
-                known_servers(&config, local_address(port), servers, None, LOCAL_CONNECT_TIMEOUT)?;
+            let known_servers = known_servers(
+                &config,
+                FirstServer::Local(local),
+                servers,
+                None,
+                LOCAL_CONNECT_TIMEOUT,
+            )?;
             FailoverConnector { known_servers: Some(known_servers), configured: None }
         }
     };
     add_layers(&config, connector)
 }
 
-/// Address of the API server on this host.
-pub(super) const fn local_address(port: u16) -> SocketAddr {
-    SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port)
+/// Address of the API server on this host, shared between clones. It is on loopback until the
+/// server is found at another address of this host.
+#[derive(Debug, Clone)]
+pub(super) struct LocalServerAddress(watch::Sender<SocketAddr>);
+
+impl LocalServerAddress {
+    pub(super) fn on_loopback(port: u16) -> Self {
+        Self(watch::Sender::new(SocketAddr::from((Ipv4Addr::LOCALHOST, port))))
+    }
+
+    pub(super) fn get(&self) -> SocketAddr {
+        *self.0.borrow()
+    }
+
+    pub(super) fn set_ip(&self, ip: IpAddr) {
+        self.0.send_modify(|address| address.set_ip(ip));
+    }
+}
+
+/// The server that is tried first.
+#[derive(Clone)]
+enum FirstServer {
+    Fixed(SocketAddr),
+    Local(LocalServerAddress),
 }
 
 /// Returns scheme, host and port of a URL, without credentials and path.
@@ -281,7 +307,7 @@ pub(crate) struct FailoverConnector<C> {
 pub(crate) struct KnownServers<C> {
     scheme: Scheme,
     /// Address to try first.
-    first: SocketAddr,
+    first: FirstServer,
     /// Addresses to try after it.
     servers: ApiServers,
     /// Health of the first server, if it is monitored; while it is down, it is tried last.
@@ -307,16 +333,20 @@ pub(crate) struct AllServersFailed(Vec<String>);
 impl<C: Clone> KnownServers<C> {
     /// All servers in order.
     fn targets(&self) -> Vec<ConnectTarget<C>> {
+        let first = match &self.first {
+            FirstServer::Fixed(address) => *address,
+            FirstServer::Local(local) => local.get(),
+        };
         let target = |address| ConnectTarget {
             url: format!("{}://{address}", self.scheme),
             connector: self.connector.clone(),
             time_limit: Some(PER_SERVER_TIMEOUT),
             abort_on: match &self.health {
-                Some(health) if address == self.first => health.wait_until_down(),
+                Some(health) if address == first => health.wait_until_down(),
                 _ => pending().boxed(),
             },
         };
-        self.servers.with_first(self.first).into_iter().map(target).collect()
+        self.servers.with_first(first).into_iter().map(target).collect()
     }
 }
 
@@ -537,7 +567,8 @@ mod tests {
 
     #[test]
     fn local_server_is_tried_while_no_server_is_known() {
-        let servers = ApiServers::default().with_local_fallback(Some(6443));
+        let servers =
+            ApiServers::default().with_local_fallback(Some(LocalServerAddress::on_loopback(6443)));
         let service = address("10.96.0.1:443");
         assert_eq!(servers.with_first(service), [service, address("127.0.0.1:6443")]);
         servers.set(vec![address("198.18.0.11:6443")]);

@@ -2,7 +2,7 @@
 
 use crate::kube_client::client_certificate::{self, Validity};
 use crate::kube_client::connector::{
-    ApiServers, HttpService, LocalServerHealth, ServerOrder, build_http_service,
+    ApiServers, HttpService, LocalServerAddress, LocalServerHealth, ServerOrder, build_http_service,
 };
 use crate::kube_client::kubeconfig::{client_config, read_kubeconfig, read_merged};
 use crate::kube_client::{
@@ -62,6 +62,8 @@ pub(super) struct CredentialStore {
     environment: ClusterEnvironment,
     intervals: RefreshIntervals,
     servers: ApiServers,
+    /// Address of the API server on this host, if there is one.
+    pub(super) local_address: Option<LocalServerAddress>,
     /// Health of the API server on this host.
     pub(super) local_server_health: LocalServerHealth,
     state: Mutex<StoreState>,
@@ -103,6 +105,7 @@ impl CredentialStore {
     ) -> Self {
         let (servers, state) = (ApiServers::default(), Mutex::default());
         Self {
+            local_address: options.server.local_port.map(LocalServerAddress::on_loopback),
             options,
             environment,
             intervals,
@@ -120,11 +123,6 @@ impl CredentialStore {
         );
         let used = in_pod || self.options.server.local_port.is_some();
         (used && self.options.server.address.is_none()).then(|| self.servers.clone())
-    }
-
-    /// Port of the API server on this host, if configured.
-    pub(super) const fn local_port(&self) -> Option<u16> {
-        self.options.server.local_port
     }
 
     /// Loads the credentials for the first time.
@@ -253,8 +251,10 @@ impl CredentialStore {
     async fn load(&self, source: CredentialSource) -> Result<Arc<LoadedCredentials>, ConnectError> {
         let (server, servers) = (self.options.server.clone(), self.servers.clone());
         let local_server_health = self.local_server_health.clone();
+        let local = self.local_address.clone();
         let load = move || {
-            LoadedCredentials::load(source, &server, &servers, &local_server_health).map(Arc::new)
+            LoadedCredentials::load(source, &server, &servers, local, &local_server_health)
+                .map(Arc::new)
         };
         let load = tokio::time::timeout(LOAD_TIMEOUT, tokio::task::spawn_blocking(load)).await;
         load.map_err(|_| ConnectError::LoadTimedOut)?.map_err(|_| ConnectError::LoadTimedOut)?
@@ -342,6 +342,7 @@ impl LoadedCredentials {
         source: CredentialSource,
         server: &ServerOverrides,
         servers: &ApiServers,
+        local: Option<LocalServerAddress>,
         local_server_health: &LocalServerHealth,
     ) -> Result<Self, ConnectError> {
         let mut file_stamps = FileStamps::default();
@@ -361,7 +362,7 @@ impl LoadedCredentials {
         let client_error = |reason| ConnectError::Client { origin: source.to_string(), reason };
         let validity = client_certificate::check(&config).map_err(client_error)?;
         let (any_server, local_server, server_order_text) =
-            build_services(config, &source, server, servers, local_server_health)
+            build_services(config, &source, server, servers, local, local_server_health)
                 .map_err(|error| client_error(explain(&error)))?;
         Ok(Self {
             source,
@@ -382,12 +383,14 @@ impl LoadedCredentials {
 
 /// Builds a service for the API server on this host without credentials. The certificate is not verified,
 /// because no secret is sent.
-pub(super) fn anonymous_local_service(port: u16) -> Result<HttpService, kube::Error> {
+pub(super) fn anonymous_local_service(
+    local: LocalServerAddress,
+) -> Result<HttpService, kube::Error> {
     let mut config = Config::new(Uri::from_static("https://127.0.0.1"));
     config.accept_invalid_certs = true;
     config.root_cert = Some(Vec::new());
     config.headers.push(user_agent());
-    build_http_service(config, ServerOrder::LocalOnly(port))
+    build_http_service(config, ServerOrder::LocalOnly(local))
 }
 
 fn user_agent() -> (HeaderName, HeaderValue) {
@@ -401,15 +404,16 @@ fn build_services(
     source: &CredentialSource,
     server: &ServerOverrides,
     servers: &ApiServers,
+    local: Option<LocalServerAddress>,
     local_server_health: &LocalServerHealth,
 ) -> Result<(HttpService, Option<HttpService>, String), kube::Error> {
-    let local_server = server
-        .local_port
-        .map(|port| build_http_service(config.clone(), ServerOrder::LocalOnly(port)));
+    let local_server = local
+        .clone()
+        .map(|local| build_http_service(config.clone(), ServerOrder::LocalOnly(local)));
     if let Some(address) = &server.address {
         config.cluster_url = address.0.clone();
     }
-    let server_order = server_order(source, server, servers, local_server_health);
+    let server_order = server_order(source, server, servers, local, local_server_health);
     let server_order_text = server_order.describe(&config);
     Ok((build_http_service(config, server_order)?, local_server.transpose()?, server_order_text))
 }
@@ -418,20 +422,23 @@ fn server_order(
     source: &CredentialSource,
     server: &ServerOverrides,
     servers: &ApiServers,
+    local: Option<LocalServerAddress>,
     local_server_health: &LocalServerHealth,
 ) -> ServerOrder {
     let servers = servers.clone();
-    match (source, server.address.is_some(), server.local_port) {
+    match (source, server.address.is_some(), local) {
         (_, true, _) => ServerOrder::Configured,
         // If the Service host is a name, it is resolved by DNS.
-        (CredentialSource::ServiceAccount(host, port), ..) => match (host.parse(), port.parse()) {
-            (Ok(ip), Ok(port)) => ServerOrder::ClusterService(
-                SocketAddr::new(ip, port),
-                servers.with_local_fallback(server.local_port),
-            ),
-            _ => ServerOrder::Configured,
-        },
-        (_, _, Some(port)) => ServerOrder::LocalFirst(port, servers, local_server_health.clone()),
+        (CredentialSource::ServiceAccount(host, port), _, local) => {
+            match (host.parse(), port.parse()) {
+                (Ok(ip), Ok(port)) => ServerOrder::ClusterService(
+                    SocketAddr::new(ip, port),
+                    servers.with_local_fallback(local),
+                ),
+                _ => ServerOrder::Configured,
+            }
+        }
+        (_, _, Some(local)) => ServerOrder::LocalFirst(local, servers, local_server_health.clone()),
         _ => ServerOrder::Configured,
     }
 }

@@ -1,6 +1,8 @@
 //! Health requests to the API server on this host.
 
-use crate::kube_client::connector::{HttpService, ServerOrder, build_http_service, local_address};
+use crate::kube_client::connector::{
+    HttpService, LocalServerAddress, ServerOrder, build_http_service,
+};
 use crate::kube_client::credentials::{
     CredentialStore, LoadedCredentials, anonymous_local_service,
 };
@@ -11,23 +13,25 @@ use kube::client::Body;
 use kube::config::Config;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::str::FromStr;
 use std::sync::{Arc, Mutex, PoisonError};
+use tokio::sync::Notify;
 use tower::{BoxError, ServiceExt};
 
 /// Maximum length of a response body in bytes; longer ones close the connection.
 const MAX_PROBE_BODY_LEN: usize = 64 * 1024;
 
-/// Sends requests only to the API server at 127.0.0.1, on one persistent connection of its own. Uses the
+/// Sends requests only to the API server on this host, on one persistent connection of its own. Uses the
 /// current credentials; if those cannot be loaded or get no response, the last ones that got a response.
 /// Without any credentials it sends anonymous requests and does not verify the certificate: the response only
 /// tells whether the server is up.
 #[derive(Clone)]
 pub struct LocalApiServer {
     credentials: Arc<CredentialStore>,
-    port: u16,
+    address: LocalServerAddress,
+    failed: Arc<Notify>,
     last_working: Arc<Mutex<Option<Arc<LoadedCredentials>>>>,
     anonymous: Result<HttpService, String>,
     client: kube::Client,
@@ -39,9 +43,20 @@ pub struct LocalApiServer {
 pub struct ProbeError(pub(super) String);
 
 impl LocalApiServer {
-    pub(super) fn new(credentials: Arc<CredentialStore>, port: u16, client: kube::Client) -> Self {
-        let anonymous = anonymous_local_service(port).map_err(|error| explain(&error));
-        Self { credentials, port, last_working: Arc::default(), anonymous, client }
+    pub(super) fn new(
+        credentials: Arc<CredentialStore>,
+        address: LocalServerAddress,
+        client: kube::Client,
+    ) -> Self {
+        let anonymous = anonymous_local_service(address.clone()).map_err(|error| explain(&error));
+        Self {
+            credentials,
+            address,
+            failed: Arc::default(),
+            last_working: Arc::default(),
+            anonymous,
+            client,
+        }
     }
 
     /// A client for only this server; its requests fail while the server is down.
@@ -52,8 +67,19 @@ impl LocalApiServer {
 
     /// Address of the API server.
     #[must_use]
-    pub const fn address(&self) -> SocketAddr {
-        local_address(self.port)
+    pub fn address(&self) -> SocketAddr {
+        self.address.get()
+    }
+
+    /// Sets the address of this host at which the server listens, for new connections of all
+    /// clients. It is 127.0.0.1 at first.
+    pub fn set_ip(&self, ip: IpAddr) {
+        self.address.set_ip(ip);
+    }
+
+    /// Completes when [`Self::get`] has failed since this last completed. It is for one caller.
+    pub async fn wait_for_failure(&self) {
+        self.failed.notified().await;
     }
 
     /// Reports the result of a health check. While the server is down, all connections to it are closed,
@@ -74,7 +100,11 @@ impl LocalApiServer {
     /// # Errors
     /// When connecting fails or the connection closes.
     pub async fn get(&self, path: &str) -> Result<StatusCode, ProbeError> {
-        self.probe(path).await.map_err(|error| ProbeError(explain(&*error)))
+        let outcome = self.probe(path).await;
+        if outcome.is_err() {
+            self.failed.notify_one();
+        }
+        outcome.map_err(|error| ProbeError(explain(&*error)))
     }
 
     async fn probe(&self, path: &str) -> Result<StatusCode, BoxError> {

@@ -1,14 +1,20 @@
 //! Nodes that lack something which they need to serve: their addresses leave, and they say why.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use kube::api::{Api, PostParams};
 use serde_json::json;
-use std::net::{IpAddr, Ipv4Addr};
+use shared::tasks::AbortOnDrop;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use tests::api_proxy::ApiProxy;
 use tests::api_proxy::rules::{Fault, Rule};
 use tests::cluster::{LATER, wait};
 use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::api_uplink::{ApiUplink, Way};
+use tests::lan::netns_socket;
+use tests::process::output;
+use tests::scratch::ScratchFolder;
 use tests::segment::carrying;
 
 pub(super) const CONTROL_PLANE: [(&str, &str); 3] =
@@ -65,6 +71,104 @@ async fn control_plane_address_leaves_a_server_without_etcd() -> Result<()> {
         first.add(Rule::new(Fault::DelayRequest(LATER), |request| !request.resource.is_empty()));
     await_note(&segment, "n1", "failed check of the etcd").await?;
     await_owner(&segment, ipv4(200), "n2").await
+}
+
+async fn await_healthy(segment: &BareSegment, node: &str) -> Result<()> {
+    wait::answer(&format!("a working control plane on {node}"), LATER, || async {
+        let status = segment.status_of(node).await?;
+        let health = &status.interfaces.first().context("no interface")?.health;
+        ensure!(health == "healthy", "{health}: {:?}", status.notes);
+        Ok(())
+    })
+    .await
+}
+
+/// Accepts connections at `address` of `node` until the value is dropped.
+fn open_port(segment: &BareSegment, node: &str, address: SocketAddr) -> Result<AbortOnDrop<()>> {
+    let listener = netns_socket::listen(segment, node, address)?;
+    Ok(AbortOnDrop::spawn("port", async move { while listener.accept().await.is_ok() {} }))
+}
+
+#[tokio::test]
+async fn control_plane_address_leaves_a_closed_port_only_for_an_open_one() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
+    let port = segment.api.address().port().to_string();
+    let mut settings = vec![("port", port.as_str()), ("control_plane_health_check_ports", "9345")];
+    settings.extend(CONTROL_PLANE);
+    let reason = "control_plane_health_check_ports: port 9345 on this host accepts no connection";
+    // The port is closed on all servers, as while the first one starts.
+    for node in ["n1", "n2"] {
+        segment.start_announcer(node, &settings)?;
+        await_note(&segment, node, reason).await?;
+        await_owner(&segment, ipv4(200), "n1").await?;
+    }
+
+    let second = open_port(&segment, "n2", (Ipv4Addr::UNSPECIFIED, 9345).into())?;
+    await_owner(&segment, ipv4(200), "n2").await?;
+
+    // A port that is bound to the node's address counts, too.
+    let _first = open_port(&segment, "n1", (ipv4(11), 9345).into())?;
+    await_healthy(&segment, "n1").await?;
+    drop(second);
+    await_note(&segment, "n2", reason).await?;
+    await_owner(&segment, ipv4(200), "n1").await
+}
+
+/// Writes a kubeconfig that names the control-plane address, as that of kubeadm does.
+fn kubeconfig_with_vip(segment: &BareSegment, folder: &ScratchFolder) -> Result<String> {
+    let text = std::fs::read_to_string(segment.api.announcer())?;
+    let server = segment.api.address().to_string();
+    ensure!(text.contains(&server), "the kubeconfig does not name {server}");
+    let path = folder.join("kubeconfig");
+    std::fs::write(&path, text.replace(&server, "198.18.0.200:6443"))?;
+    Ok(path.to_string_lossy().into_owned())
+}
+
+async fn await_answer_at_vip(segment: &BareSegment) -> Result<()> {
+    wait::answer("an API server at the control-plane address", LATER, || async {
+        let mut curl = segment.on("client", "curl");
+        curl.args(["-fsSk", "--noproxy", "*", "-m", "2", "https://198.18.0.200:6443/readyz"]);
+        output(curl).await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn api_servers_bound_to_node_addresses_are_checked_and_balanced() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
+    let folder = ScratchFolder::new()?;
+    let kubeconfig = kubeconfig_with_vip(&segment, &folder)?;
+    // The server of n2 is bound to an address that only `kubernetes_addr` tells of.
+    segment.ip("n2", "address add 198.18.0.22/32 dev eth0").await?;
+    let api = segment.api.address();
+    let first = ApiUplink::open_at(&segment, "n1", (ipv4(11), 6443).into(), api)?;
+    let _second = ApiUplink::open_at(&segment, "n2", (ipv4(22), 6443).into(), api)?;
+    let mut settings = vec![("lb_enable", "true"), ("KUBECONFIG", kubeconfig.as_str())];
+    settings.extend(CONTROL_PLANE);
+    // The test server advertises an address outside the segment. The slice has the real ones.
+    let slice = serde_json::from_value(json!({
+        "metadata": {"name": "kubernetes-nodes", "labels": {"kubernetes.io/service-name": "kubernetes"}},
+        "addressType": "IPv4",
+        "ports": [{"name": "https", "port": 6443}],
+        "endpoints": [{"addresses": ["198.18.0.11"]}, {"addresses": ["198.18.0.22"]}],
+    }))?;
+    let slices = Api::<EndpointSlice>::namespaced(segment.api.client.clone(), "default");
+    slices.create(&PostParams::default(), &slice).await?;
+
+    segment.start_announcer("n1", &settings)?;
+    await_healthy(&segment, "n1").await?;
+    await_answer_at_vip(&segment).await?;
+
+    settings.push(("kubernetes_addr", "https://198.18.0.22:6443"));
+    segment.start_announcer("n2", &settings)?;
+    await_healthy(&segment, "n2").await?;
+    await_owner(&segment, ipv4(200), "n1").await?;
+
+    // Its load balancer still answers at the VIP, which must not pass for its own server.
+    drop(first);
+    await_note(&segment, "n1", "no connection to 198.18.0.11:6443").await?;
+    await_owner(&segment, ipv4(200), "n2").await?;
+    await_answer_at_vip(&segment).await
 }
 
 #[tokio::test]

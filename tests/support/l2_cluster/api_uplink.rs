@@ -37,7 +37,20 @@ impl ApiUplink {
     /// # Errors
     /// Somebody listens there.
     pub fn open(lan: &Lan, host: &str, api_server: SocketAddr) -> Result<Self> {
-        let listener = netns_socket::listen(lan, host, api_server)?;
+        Self::open_at(lan, host, api_server, api_server)
+    }
+
+    /// The same from `address` of the host, as if an API server were bound to it.
+    ///
+    /// # Errors
+    /// Somebody listens there.
+    pub fn open_at(
+        lan: &Lan,
+        host: &str,
+        address: SocketAddr,
+        api_server: SocketAddr,
+    ) -> Result<Self> {
+        let listener = netns_socket::listen(lan, host, address)?;
         let (way_tx, way_rx) = watch::channel(Way::Open);
         let received = Arc::default();
         let task = tokio::spawn(serve(listener, api_server, way_rx, Arc::clone(&received)));

@@ -1,8 +1,12 @@
 //! Options of the control-plane health check. Its URL is defined beside the client that requests it.
 
-use crate::model::options::parse_positive;
+use crate::model::options::{parse_port, parse_positive};
+use std::collections::BTreeSet;
 use types::define_settings;
 use types::settings::parse_text;
+
+/// Most further ports; each is connected to twice a second.
+const MAX_PORTS: usize = 16;
 
 define_settings! {
     /// All options of this feature.
@@ -38,5 +42,35 @@ define_settings! {
             value_name: "FILE",
             help: "File with the CA certificates for an HTTPS health check.",
         }
+        HEALTH_CHECK_PORTS: BTreeSet<u16> {
+            flag: "controlPlaneHealthCheckPorts", variable: "control_plane_health_check_ports",
+            keys: &["controlPlaneHealthCheck.ports"],
+            since: "0.5.0", parser: parse_ports,
+            value_name: "PORTS",
+            help: "Further TCP ports of the control plane on this node, comma-separated, such as 9345 for RKE2. The address leaves a node on which one is closed, if all are open on another.",
+        }
     ];
+}
+
+fn parse_ports(text: &str) -> Result<BTreeSet<u16>, String> {
+    let elements = text.split(',').map(str::trim).filter(|element| !element.is_empty());
+    let ports = elements.map(parse_port).collect::<Result<BTreeSet<u16>, String>>()?;
+    if ports.len() > MAX_PORTS {
+        return Err(format!("at most {MAX_PORTS} ports can be checked"));
+    }
+    Ok(ports)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ports_are_a_short_list_of_numbers() {
+        assert_eq!(parse_ports("9345, 8132,9345,"), Ok([8132, 9345].into()));
+        let many = Vec::from_iter((1..=17).map(|port| port.to_string())).join(",");
+        for text in ["0", "65536", "9345/tcp", "9345 8132", &many] {
+            assert!(parse_ports(text).is_err(), "{text}");
+        }
+    }
 }

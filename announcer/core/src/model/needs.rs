@@ -99,8 +99,9 @@ pub fn assess(state: &State, config: &Config, cloud: CloudAccess) -> Assessment 
         health.control_plane = checks.server().node_health();
         // A server that does not answer says nothing about its etcd, and may only be busy.
         if checks.server().is_serving() {
-            let etcd = access_to(Need::Etcd).max(link);
-            health.control_plane_access = worse(etcd, bgp_session(control_plane.leader_election));
+            let own_checks = access_to(Need::Etcd).max(access_to(Need::Ports)).max(link);
+            health.control_plane_access =
+                worse(own_checks, bgp_session(control_plane.leader_election));
         }
         if checks.health_check.is_none() && checks.server == ServerHealth::Down {
             unmet.push(Need::ApiServer);
@@ -144,7 +145,7 @@ fn worse(one: Option<Access>, other: Option<Access>) -> Access {
 fn failed_check(need: Need, state: &State, config: &Config) -> FailedCheck {
     let reason = state.health.reasons.get(&need).map_or("it has not passed yet", String::as_str);
     let is_blocking = match need {
-        // With ARP the address is announced before any server runs, and for one that does not listen on loopback.
+        // With ARP the address is announced before any server runs, and for one that kube-vip does not find.
         Need::ApiServer => !config.arp,
         // Routers often peer with some of the nodes only; the others must not stop a rollout.
         Need::BgpSession | Need::PoolSessions => false,
@@ -152,7 +153,7 @@ fn failed_check(need: Need, state: &State, config: &Config) -> FailedCheck {
         Need::KubeProxy => reason != NO_ANSWER,
         // If the link is really needed, the checks of the API and of etcd fail, too.
         Need::ClusterLink => false,
-        Need::Etcd | Need::HealthUrl | Need::Api => true,
+        Need::Etcd | Need::Ports | Need::HealthUrl | Need::Api => true,
     };
     FailedCheck { need, reason: reason.to_owned(), is_blocking }
 }

@@ -17,7 +17,7 @@ const PREREQUISITES: [(&str, &str); 10] = [
 ];
 
 /// Values by option name; of switches only those that are on by default.
-const EXAMPLE_VALUES: [(&str, &str); 78] = [
+const EXAMPLE_VALUES: [(&str, &str); 79] = [
     ("address", "192.0.2.40"),
     ("dnsMode", "dual"),
     ("port", "7443"),
@@ -96,6 +96,7 @@ const EXAMPLE_VALUES: [(&str, &str); 78] = [
     ("controlPlaneHealthCheckTimeoutSeconds", "2"),
     ("controlPlaneHealthCheckFailureThreshold", "9"),
     ("controlPlaneHealthCheckCAPath", "/etc/kubernetes/ca.crt"),
+    ("controlPlaneHealthCheckPorts", "9345"),
 ];
 
 /// Returns a value for `setting` that differs from its default.

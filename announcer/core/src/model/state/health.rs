@@ -14,6 +14,8 @@ pub enum Need {
     Etcd,
     /// The health check URL for the control plane, which replaces both.
     HealthUrl,
+    /// Further ports of the control plane on this host.
+    Ports,
     /// Any API server, for a current view of the cluster.
     Api,
     /// The link that connects this node to its cluster.
@@ -34,6 +36,7 @@ impl Need {
             Self::ApiServer => "the API server on this host",
             Self::Etcd => "the etcd of the API server on this host",
             Self::HealthUrl => "control_plane_health_check_address",
+            Self::Ports => "control_plane_health_check_ports",
             Self::Api => "the Kubernetes API",
             Self::ClusterLink => "the link to the cluster",
             Self::KubeProxy => "kube-proxy",
@@ -52,7 +55,7 @@ pub enum HealthEvent {
     ControlPlaneHealthChecked(bool),
     /// Health of kube-proxy; sent only if there is one.
     KubeProxyHealthChanged(bool),
-    /// Access to a need on other hosts; sent only if that is checked.
+    /// Access to a need that all nodes may lose together; sent only if that is checked.
     AccessChanged(Need, Access),
     /// Why a check fails, in words that anybody may read.
     ReasonChanged(Need, String),

@@ -29,6 +29,7 @@ fn failed_check_is_in_readiness_and_status_with_its_reason() {
     for (need, failure) in [
         (Need::ApiServer, HealthEvent::ServerHealthChanged(ServerHealth::Down)),
         (Need::Etcd, HealthEvent::AccessChanged(Need::Etcd, Access::Lost)),
+        (Need::Ports, HealthEvent::AccessChanged(Need::Ports, Access::Lost)),
         (Need::HealthUrl, HealthEvent::ControlPlaneHealthChecked(false)),
         (Need::Api, HealthEvent::AccessChanged(Need::Api, Access::Lost)),
         (Need::KubeProxy, HealthEvent::KubeProxyHealthChanged(false)),
@@ -79,6 +80,25 @@ fn link_to_the_cluster_counts_for_both_roles_and_confirms_nothing() {
         let health = plan(&checked(events), &control_plane_config()).health;
         assert_eq!((health.services_access, health.control_plane_access), (expected, expected));
     }
+}
+
+#[test]
+fn closed_port_yields_the_control_plane_only_to_a_node_where_it_is_open() {
+    let health = |server, ports| {
+        let state = checked([
+            HealthEvent::ServerHealthChanged(server),
+            HealthEvent::AccessChanged(Need::Etcd, Access::Confirmed),
+            HealthEvent::AccessChanged(Need::Ports, ports),
+        ]);
+        plan(&state, &control_plane_config()).health
+    };
+    let role = types::kubernetes::Role::ControlPlane;
+    let closed = health(ServerHealth::Healthy, Access::Lost);
+    assert!(closed.yields_to(health(ServerHealth::Healthy, Access::Confirmed), role));
+    assert!(!closed.yields_to(health(ServerHealth::Healthy, Access::Unsure), role));
+    assert!(!closed.yields_to(closed, role));
+    // A port that is closed everywhere must not keep the address on a dead API server.
+    assert!(health(ServerHealth::Down, Access::Lost).yields_to(closed, role));
 }
 
 #[test]
