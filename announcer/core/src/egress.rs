@@ -247,7 +247,7 @@ impl Translator {
         }
         let source = vip.zip(in_use.map(|in_use| in_use.ports.clone()));
         let mut translation =
-            Translation::new(family, ips, source, service, internal.as_ref(), &facts.plan);
+            Translation::new(family, ips, source, service, internal.as_ref(), &facts.plan.cluster);
         if let Some(in_use) = in_use {
             translation.spare = in_use.spare;
         }

@@ -10,7 +10,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 use tests::cluster::{SOON, wait};
 use tests::dsr::await_shares;
-use tests::e2e_hosts::{CLIENT, NODES, ipv4, ipv6};
+use tests::e2e_hosts::{CLIENT, NODES, ipv4};
 use tests::egress::{Flow, Pod, SERVER, SERVER_IPS, Server, ensure_kept, page};
 use tests::lan::netns_socket::{connect, on_host};
 use tests::process::run;
@@ -130,20 +130,14 @@ async fn exchange_datagrams(
 }
 
 #[tokio::test]
-async fn pods_of_all_nodes_reach_a_port_of_the_host_at_their_own_and_at_other_vips() -> Result<()> {
+async fn pods_of_all_nodes_reach_a_port_of_the_host_at_their_own_vip() -> Result<()> {
     let (scene, _service, pods) = Scene::start(&[]).await?;
-    let others = [ipv4(101), ipv6(101)];
     let owner = scene.owner(&NODES).await?;
-    // So that one node owns all four addresses.
-    let local = serde_json::json!({"spec": {"externalTrafficPolicy": "Local"}});
-    let _other = scene.segment.expose_with("web", &others, &[owner.to_owned()], &local).await?;
     let host_port = Server::listen(&scene.segment, owner, 8443)?;
-    for vip in VIPS.into_iter().chain(others) {
+    for vip in VIPS {
         for pod in &pods {
-            // The rules of its node may not have the second Service yet.
-            let what = format!("{} to reach {vip} on {owner}", pod.name);
-            let open = || host_port.try_open(pod, vip, Duration::from_secs(2));
-            wait::answer(&what, SOON, open).await?.check().await?;
+            let opened = host_port.try_open(pod, vip, SOON).await;
+            opened.with_context(|| format!("TCP of {} to {vip}", pod.name))?.check().await?;
         }
         // Bound to the VIP, so that the answers come from there.
         let open = || Ok(std::net::UdpSocket::bind((vip, 0))?);

@@ -19,8 +19,6 @@ pub struct EgressPlan {
     pub addresses: BTreeMap<Vip, Arc<EgressAddress>>,
     /// Addresses of the cluster that no Node lists.
     pub cluster: ControlPlaneAddresses,
-    /// The addresses that nodes announce for any Service, with or without egress.
-    pub service_vips: Arc<BTreeSet<Vip>>,
 }
 
 impl EgressPlan {

@@ -326,35 +326,8 @@ fn own_range(answers: &AnswerPlan, node: &NodeName) -> Option<Ports> {
     record::usable_ports(block, &answers.service_ports).map(Ports::Range)
 }
 
-/// Replaces the addresses of the `changed` Services in `service_vips`.
-pub(crate) fn replace_service_vips(
-    service_vips: &mut Arc<BTreeSet<Vip>>,
-    changed: &Changed<'_, '_>,
-) {
-    let mut vips = BTreeSet::new();
-    for eligible in changed.announced.iter().chain(changed.without_endpoints) {
-        if eligible.announcement().is_announced() {
-            // Anybody can request the address of a server. It enters the status only if the cluster
-            // has it.
-            vips.extend(eligible.vips().filter(|vip| eligible.service.has_in_status(*vip)));
-        }
-    }
-    // The set is shared, so a change copies it.
-    if changed.vips.iter().filter(|vip| service_vips.contains(vip)).ne(&vips) {
-        let service_vips = Arc::make_mut(service_vips);
-        for vip in changed.vips {
-            service_vips.remove(vip);
-        }
-        service_vips.extend(vips);
-    }
-}
-
-/// Returns `planned` with what does not follow from the Services with egress.
-pub(crate) fn complete(
-    planned: &Arc<EgressPlan>,
-    service_vips: &Arc<BTreeSet<Vip>>,
-    state: &State,
-) -> Arc<EgressPlan> {
+/// Returns `planned` with what does not follow from Services.
+pub(crate) fn complete(planned: &Arc<EgressPlan>, state: &State) -> Arc<EgressPlan> {
     if planned.services.is_empty() {
         return Arc::clone(planned);
     }
@@ -364,8 +337,7 @@ pub(crate) fn complete(
         vips: own.chain(addresses.control_plane().iter().copied()).collect(),
         api_servers: addresses.of_api_servers().collect(),
     };
-    let service_vips = Arc::clone(service_vips);
-    Arc::new(EgressPlan { cluster, service_vips, ..EgressPlan::clone(planned) })
+    Arc::new(EgressPlan { cluster, ..EgressPlan::clone(planned) })
 }
 
 /// Returns the annotations that the owner of a Service has to change, and the warnings.

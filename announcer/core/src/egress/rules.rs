@@ -1,7 +1,7 @@
 //! What the kernel of this node has to do for egress.
 
 use crate::egress::networks::InternalNetworks;
-use crate::egress::plan::{EgressPlan, EgressService, Ports};
+use crate::egress::plan::{ControlPlaneAddresses, EgressPlan, EgressService, Ports};
 use crate::egress::record::SpareBlock;
 use crate::wire::nftables::rule::icmp;
 use crate::wire::nftables::uapi::{IPPROTO_TCP, IPPROTO_UDP};
@@ -79,9 +79,9 @@ impl Translation {
         source: Option<(Vip, Ports)>,
         service: &EgressService,
         internal: Option<&InternalNetworks>,
-        plan: &EgressPlan,
+        cluster: &ControlPlaneAddresses,
     ) -> Self {
-        let (request, cluster) = (&service.request, &plan.cluster);
+        let request = &service.request;
         let ranges = |network: &IpNet| {
             let range = number(network.network())..=number(network.broadcast());
             (Family::of(network.addr()) == family).then_some(range)
@@ -93,15 +93,14 @@ impl Translation {
         let vips =
             cluster.vips.iter().filter(|_| internal.is_some() || request.excludes_api_servers);
         let servers = cluster.api_servers.iter().filter(|_| request.excludes_api_servers);
-        // The owner of the source address could not answer, because that address is its own. It may
-        // also own the addresses of any other Services, now or after a failover.
-        let service_vips = plan.service_vips.iter().filter(|_| internal.is_some());
-        let service_vips = service_vips.chain(&service.vips).map(|vip| IpNet::from(vip.ip()));
+        // The owner of the source address could not answer, because that address is its own. The
+        // addresses of other Services are not excluded: any tenant could name that of a server.
+        let own_vips = service.vips.iter().map(|vip| IpNet::from(vip.ip()));
         let excluded = (LOCAL_NETWORKS.iter().flat_map(|text| text.parse()))
             .chain(request.denied_networks.iter().copied())
             .chain(internal.iter().flat_map(|internal| internal.networks.iter().copied()))
             .chain(vips.chain(servers).copied().map(IpNet::from))
-            .chain(service_vips);
+            .chain(own_vips);
         excluded
             .filter_map(|network| ranges(&network))
             .for_each(|range| destinations.remove(range));

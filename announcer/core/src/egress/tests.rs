@@ -61,7 +61,6 @@ fn facts(request: EgressRequest) -> Facts {
             vips: [ip("192.0.2.5")].into(),
             api_servers: [ip("198.51.100.1")].into(),
         },
-        service_vips: Arc::new([Vip::new(ip("192.0.2.11")).unwrap()].into()),
     };
     let mut facts = Facts {
         plan: Arc::new(plan),
@@ -162,14 +161,12 @@ fn annotations_and_settings_decide_what_is_inside_the_cluster() {
 }
 
 #[test]
-fn own_address_has_no_snat_and_those_of_other_services_count_as_inside_the_cluster() {
-    for (includes_internal, expected) in
-        [(false, [false, false, true]), (true, [false, true, true])]
-    {
+fn own_address_has_no_snat() {
+    for includes_internal in [false, true] {
         let facts = facts(EgressRequest { includes_internal, ..Default::default() });
         let translation = translations(&facts, EgressConfig::default()).remove(0);
-        let destinations = [vip().ip(), ip("192.0.2.11"), ip("192.0.2.12")];
-        assert_eq!(destinations.map(|to| translation.applies_to(to, None)), expected);
+        assert!(!translation.applies_to(vip().ip(), None));
+        assert!(translation.applies_to(ip("192.0.2.12"), None));
     }
 }
 

@@ -295,11 +295,7 @@ impl Features {
         }
         plan.port_mappings = Arc::clone(&services.features.port_mappings);
         plan.dsr = Arc::clone(&services.features.dsr);
-        plan.egress = egress::planning::complete(
-            &services.features.egress,
-            &services.features.service_vips,
-            state,
-        );
+        plan.egress = egress::planning::complete(&services.features.egress, state);
         plan.networks.has_egress = !plan.egress.addresses.is_empty();
         plan.lost_nodes = lost_nodes::planning::complete(
             &services.features.lost_nodes,
@@ -389,8 +385,6 @@ pub(super) struct ServiceParts {
     routes: ServiceRoutes,
     dsr: Arc<DsrServices>,
     egress: Arc<EgressPlan>,
-    /// Apart from `egress`, which then stays the same while no Service has egress.
-    service_vips: Arc<BTreeSet<Vip>>,
     lost_nodes: Arc<AffectedServices>,
 }
 
@@ -427,7 +421,6 @@ impl ServiceParts {
             not_announced,
             client_ports,
         };
-        egress::planning::replace_service_vips(&mut self.service_vips, &changed);
         egress::planning::replace_services(
             &mut self.egress,
             &changed,

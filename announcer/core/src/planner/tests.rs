@@ -228,8 +228,6 @@ proptest! {
             let service = state.common.cluster.service(key).unwrap();
             prop_assert!(planned.vips.iter().all(|vip| service.has_in_status(*vip)));
         }
-        // Egress leaves connections to the addresses in a status alone.
-        prop_assert!(after.egress.service_vips.iter().all(|vip| reported(&state).contains(&vip.ip())));
         // To DHCP, an address of a node that is in the status of a leased Service is no other host's.
         let mut changed_hosts = after.dhcp.hosts.symmetric_difference(&before.dhcp.hosts);
         prop_assert!(changed_hosts.all(|ip| reported_before.contains(ip) || reported(&state).contains(ip)));
@@ -241,7 +239,6 @@ proptest! {
         let [after, expected] = [after, before.clone()].map(|mut plan| {
             Arc::make_mut(&mut plan.warnings).retain(|key, _| !was_emptied(key));
             Arc::make_mut(&mut plan.dsr).retain(|key, _| !has_new_ingress(key));
-            Arc::make_mut(&mut plan.egress).service_vips = Arc::default();
             Arc::make_mut(&mut plan.dhcp).hosts.clear();
             plan.dns_names.all.sort();
             plan.dns_names.frequent.clear();
