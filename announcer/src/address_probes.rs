@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::daemon::Daemon;
 use crate::election::observer::ProbeSocket;
 use announcer_core::address_probes::{AddressProbes, ProbeOptions};
-use announcer_core::model::arp_budget::{ArpBudget, Purpose};
+use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::state::ownership::{OwnershipEvent, ProbeResults, WantedProbes};
 use announcer_core::planner::state::Event;
 use shared::clock::{Clock, sleep_until};
@@ -19,7 +19,6 @@ use types::log_once::LogOnce;
 /// The interval is short, because the status of a Service waits for the result.
 const OPTIONS: ProbeOptions = ProbeOptions {
     interval: Duration::from_millis(100),
-    purpose: Purpose::NewAddress,
     repeat_after: Some(Duration::from_secs(3)),
 };
 

@@ -20,8 +20,6 @@ const SEND_RETRY_DELAY: Duration = Duration::from_secs(1);
 pub struct ProbeOptions {
     /// Time for which a probe waits for its answer.
     pub interval: Duration,
-    /// The purpose of the probes of an address that has no result yet.
-    pub purpose: Purpose,
     /// Time after which an address that is in use is probed again; `None` if it is not.
     pub repeat_after: Option<Duration>,
 }
@@ -109,9 +107,10 @@ impl AddressProbes {
             if probe.sent == 0 && in_progress >= MAX_IN_PROGRESS {
                 continue;
             }
-            // An address in use is probed for ever, so it gets no frames of its own.
-            let purpose =
-                if probe.is_in_use.is_some() { Purpose::Check } else { self.options.purpose };
+            // An address in use is probed for ever, so it gets no frames of its own. Under a cap none
+            // does: hundreds of Services without pods would hold up announcements and failovers.
+            let can_wait = probe.is_in_use.is_some() || self.budget.has_cap();
+            let purpose = if can_wait { Purpose::Check } else { Purpose::NewAddress };
             let permit =
                 match self.budget.on_interface(probe.index).take(now, vip.family(), purpose) {
                     Ok(permit) => permit,

@@ -6,7 +6,7 @@ use announcer_core::address_probes::{AddressProbes, ProbeOptions};
 use announcer_core::doctor::SegmentFacts;
 use announcer_core::election::Input;
 use announcer_core::election::frame::HelloKey;
-use announcer_core::model::arp_budget::{ArpBudget, Permit, Purpose};
+use announcer_core::model::arp_budget::{ArpBudget, Permit};
 use announcer_core::model::interface::Interface;
 use shared::clock::{Clock, sleep_until};
 use std::collections::BTreeSet;
@@ -85,10 +85,7 @@ pub async fn observe_segment(
     budget: ArpBudget,
     clock: Clock,
 ) -> SegmentFacts {
-    // This process cannot see the budget of the announcer beside it. Under a cap it keeps to the
-    // share of checks, which an announcer at rest leaves unused.
-    let purpose = if budget.has_cap() { Purpose::Check } else { Purpose::NewAddress };
-    let options = ProbeOptions { interval: PROBE_INTERVAL, purpose, repeat_after: None };
+    let options = ProbeOptions { interval: PROBE_INTERVAL, repeat_after: None };
     let mut probes = AddressProbes::new(options, budget);
     let probed = vips.iter().copied().take(MAX_PROBED).collect();
     let mut facts = SegmentFacts { probed, ..SegmentFacts::default() };

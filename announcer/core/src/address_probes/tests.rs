@@ -4,7 +4,6 @@ use std::net::Ipv4Addr;
 const INDEX: u32 = 2;
 const OPTIONS: ProbeOptions = ProbeOptions {
     interval: Duration::from_millis(100),
-    purpose: Purpose::NewAddress,
     repeat_after: Some(Duration::from_secs(3)),
 };
 
@@ -60,8 +59,18 @@ fn address_is_free_after_three_unanswered_probes() {
 fn probes_that_the_cap_withholds_do_not_count() {
     let mut probes = start(10, Some(12));
     let sent = run(&mut probes, at(60_000), 0);
-    assert_eq!((sent.len(), busiest_second(&sent)), (30, 9));
+    assert_eq!((sent.len(), busiest_second(&sent)), (30, 6));
     assert_eq!(probes.results(), (0..10).map(|number| (vip(number), false)).collect());
+}
+
+#[test]
+fn probes_under_a_cap_leave_room_for_a_failover() {
+    let mut probes = start(300, Some(12));
+    let (now, _) = *run(&mut probes, at(10_000), 0).last().unwrap();
+    let budget = probes.budget.on_interface(INDEX);
+    for _ in 0..3 {
+        assert!(budget.take(now, types::address::Family::V4, Purpose::Failover).is_ok());
+    }
 }
 
 #[test]
