@@ -159,6 +159,8 @@ pub(super) fn read_arp_table(parent: &ParentInterface) -> Vec<(IpAddr, MacAddres
         if let [ip, _, _, mac, _, interface] = Vec::from_iter(row.split_whitespace())[..]
             && interface == parent.name
             && let (Ok(ip), Some(mac)) = (ip.parse(), MacAddress::parse(mac))
+            // A host that has not answered has an entry, too.
+            && mac != MacAddress::new([0; 6])
         {
             entries.push((ip, mac));
         }

@@ -2,7 +2,7 @@
 //! address.
 
 use crate::model::arp_budget::{ArpBudget, Permit, Purpose};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 use types::address::Family;
@@ -37,6 +37,11 @@ impl HostProbes {
                 self.next_at = now;
             }
         }
+    }
+
+    /// Takes hosts out of the round whose hardware addresses are known without a probe.
+    pub(super) fn skip(&mut self, known: &BTreeSet<IpAddr>) {
+        self.waiting.retain(|host| !known.contains(host));
     }
 
     /// Handles that the probe of `host` has not left.

@@ -913,14 +913,15 @@ impl Leases {
         found.map(|(_, probes)| probes)
     }
 
-    /// Adds hosts from the ARP table to the round of probes. The budget is too small to ask all, so
-    /// only those are asked whose entry has the hardware address of a lease.
-    fn probe_neighbors(&mut self, now: Time, index: u32, mut entries: Vec<(IpAddr, MacAddress)>) {
-        entries.retain(|(_, mac)| {
+    /// Of the hosts in the ARP table, only those are asked whose entry has the hardware address of a
+    /// lease. The budget is too small to ask all, and a lease that has moved here waits for the round.
+    fn probe_neighbors(&mut self, now: Time, index: u32, entries: Vec<(IpAddr, MacAddress)>) {
+        let (suspects, others): (Vec<_>, Vec<_>) = entries.into_iter().partition(|(_, mac)| {
             self.by_mac.get(mac).is_some_and(|lease| lease.phase == Phase::ChecksMac)
         });
         if let Some(probes) = self.host_probes_on(index) {
-            probes.add(now, entries.into_iter().map(|(ip, _)| ip));
+            probes.skip(&others.into_iter().map(|(ip, _)| ip).collect());
+            probes.add(now, suspects.into_iter().map(|(ip, _)| ip));
         }
     }
 

@@ -78,6 +78,18 @@ fn hosts_are_probed_within_the_budget_before_a_preset_mac_is_used() {
 }
 
 #[test]
+fn hosts_that_the_arp_table_has_with_another_mac_are_not_waited_for() {
+    let mut leases = leases_with_preset_mac();
+    let start = leases.next_timeout().unwrap();
+    leases.handle_timeout(start);
+    let entries = (1..=19).map(|number| (host(number), MacAddress::new([4, 0, 0, 0, 0, number])));
+    leases.handle_input(start, Input::ArpTableRead(INDEX, entries.collect()));
+    let probes = check_mac(&mut leases, |_| None);
+    assert_eq!(Vec::from_iter(probes.iter().map(|(_, ip)| *ip)), [host(20)]);
+    assert!(leases.all()[&PRESET].is_active());
+}
+
+#[test]
 fn last_host_still_shows_that_it_has_the_preset_mac_after_a_failed_probe() {
     let mut leases = leases_with_preset_mac();
     let mut reactions = vec![
