@@ -66,11 +66,13 @@ pub(crate) fn keep_masqueraded_connections(addresses: &BTreeSet<IpAddr>) -> io::
             found.push(entry);
         }
     })?;
+    let mut result = Ok(());
     for entry in &found {
-        replace_entry(&socket, entry)?;
+        // One entry that the kernel refuses must not end the other connections.
+        result = result.and(replace_entry(&socket, entry));
         check_deadline(deadline)?;
     }
-    Ok(())
+    Ok(result?)
 }
 
 fn replace_entry(socket: &NetfilterSocket, entry: &ConntrackEntry) -> Result<(), NetfilterError> {

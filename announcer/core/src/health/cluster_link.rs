@@ -17,7 +17,7 @@ pub fn check(state: &State, config: &Config) -> CheckResult {
     let node_addresses = match state.cluster.node(&config.node) {
         Some(node) => node.addresses.clone(),
         // A process for the control plane alone watches no Nodes.
-        None => state.cluster.addresses.api_servers().collect(),
+        None => state.cluster.addresses.of_api_servers().collect(),
     };
     let links = cluster_links(&state.network, &node_addresses, !config.arp);
     let has_carrier =

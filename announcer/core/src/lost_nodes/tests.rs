@@ -223,3 +223,20 @@ fn node_is_not_pinged_at_a_vip() {
     let targets = ping_targets(&state, &Config::new(NodeName("n1".to_owned()))).unwrap();
     assert_eq!(Vec::from_iter(targets.into_iter().map(|(_, ip)| ip)), ips(&["2001:db8::2"]));
 }
+
+#[test]
+fn node_is_pinged_at_an_address_that_another_load_balancer_reports() {
+    let service = Service { load_balancer_class: Some("other".to_owned()), ..web() };
+    let address = service.ingress[0].ip;
+    let mut state = State::default();
+    state.cluster.apply(ClusterEvent::ServiceUpdated(service));
+    state.cluster.apply(ClusterEvent::NodeUpdated(Node {
+        name: NodeName("n2".to_owned()),
+        health: NodeHealth::HEALTHY,
+        service_labels: BTreeMap::new(),
+        labels: Labels::default(),
+        addresses: vec![address],
+    }));
+    let targets = ping_targets(&state, &Config::new(NodeName("n1".to_owned()))).unwrap();
+    assert_eq!(targets, [(NodeName("n2".to_owned()), address)]);
+}

@@ -324,7 +324,7 @@ impl Features {
 
     /// Adds the checks for those VIP groups of `plan` whose owner restarts, and their results.
     pub(super) fn plan_restart_checks(&self, plan: &mut Plan, state: &State, config: &Config) {
-        plan.restart_checks = self.restart_check.plan(&plan.vip_groups, &state.cluster, config);
+        plan.restart_checks = self.restart_check.plan(&plan.vip_groups, state, config);
         plan.unserved_groups = self.restart_check.unserved_groups.clone();
     }
 

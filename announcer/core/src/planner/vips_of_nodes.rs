@@ -88,7 +88,14 @@ pub(super) fn add_conditions(
         });
         for vip in vips.iter().filter(|vip| service.has_in_status(**vip)) {
             let entry = (config.node.0.clone(), *vip);
-            if !entries.contains(&entry) && entries.len() < MAX_ENTRIES {
+            if entries.contains(&entry) {
+                continue;
+            }
+            // Nobody else removes the entries of Nodes that are gone.
+            if entries.len() >= MAX_ENTRIES {
+                entries.retain(|(node, vip)| is_listed_by(node, *vip, state));
+            }
+            if entries.len() < MAX_ENTRIES {
                 entries.push(entry);
             }
         }
@@ -100,6 +107,10 @@ pub(super) fn add_conditions(
         let known = || service.conditions.as_deref().cloned().unwrap_or_default();
         update.conditions.get_or_insert_with(known).used_by_nodes = entries;
     }
+}
+
+fn is_listed_by(node: &str, vip: Vip, state: &State) -> bool {
+    state.cluster.addresses.nodes_with(vip.ip()).any(|(name, _)| name.0 == node)
 }
 
 /// The Nodes that have begun to list a VIP, and until when they are waited for.

@@ -5,6 +5,7 @@ use crate::model::config::Config;
 use crate::model::heard_members::OwnersByGroup;
 use crate::model::hello::GroupId;
 use crate::model::interface::InterfaceName;
+use crate::model::state::State;
 use crate::model::state::cluster::Cluster;
 use crate::model::vip_groups::{VipGroup, VipGroups};
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,7 +77,7 @@ impl RestartCheckState {
     pub(crate) fn plan(
         &self,
         groups: &BTreeMap<InterfaceName, Arc<VipGroups>>,
-        cluster: &Cluster,
+        state: &State,
         config: &Config,
     ) -> RestartChecks {
         let mut checks = RestartChecks::new();
@@ -88,7 +89,7 @@ impl RestartCheckState {
             let targets = match group.role {
                 Role::ControlPlane => control_plane_targets(group, config),
                 Role::Services if *count >= MAX_GROUPS_PER_OWNER => None,
-                Role::Services => service_targets(group, owner, cluster, config),
+                Role::Services => service_targets(group, owner, state, config),
             };
             if let Some(targets) = targets {
                 *count += 1;
@@ -117,9 +118,10 @@ fn control_plane_targets(group: &VipGroup, config: &Config) -> Option<Targets> {
 fn service_targets(
     group: &VipGroup,
     owner: &NodeName,
-    cluster: &Cluster,
+    state: &State,
     config: &Config,
 ) -> Option<Targets> {
+    let cluster = &state.cluster;
     // Services with the policy Local have a group of their own, so a large group needs no walk.
     let first_services = group.services.iter().take(MAX_TARGETS);
     for service in first_services.filter_map(|key| cluster.service(key)) {
@@ -129,7 +131,7 @@ fn service_targets(
         let on_this_node = pod_ports(service, &config.node, cluster);
         if !on_this_node.is_empty() {
             let on_owner = pod_ports(service, owner, cluster);
-            let proxy = health_check_port(service, owner, cluster);
+            let proxy = health_check_port(service, owner, state);
             return Some(Targets { on_owner, on_this_node, proxy });
         }
     }
@@ -158,14 +160,8 @@ fn pod_ports(service: &Service, node: &NodeName, cluster: &Cluster) -> BTreeSet<
     ready.into_iter().chain(others).take(MAX_TARGETS).collect()
 }
 
-fn health_check_port(
-    service: &Service,
-    owner: &NodeName,
-    cluster: &Cluster,
-) -> BTreeSet<SocketAddr> {
-    let (Some(port), Some(node)) = (service.options.dsr.health_check_port, cluster.node(owner))
-    else {
-        return BTreeSet::new();
-    };
-    node.addresses.iter().take(MAX_TARGETS).map(|ip| SocketAddr::new(*ip, port)).collect()
+fn health_check_port(service: &Service, owner: &NodeName, state: &State) -> BTreeSet<SocketAddr> {
+    let Some(port) = service.options.dsr.health_check_port else { return BTreeSet::new() };
+    let Some(node) = state.cluster.node(owner) else { return BTreeSet::new() };
+    state.addresses_of(node).take(MAX_TARGETS).map(|ip| SocketAddr::new(ip, port)).collect()
 }

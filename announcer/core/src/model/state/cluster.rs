@@ -1,7 +1,7 @@
 //! Objects of Kubernetes: Services, their endpoints, Nodes, and what limits the addresses of Services.
 
 use crate::model::affected::Affected;
-use crate::model::config::Config;
+use crate::model::config::{ClassRule, Config};
 use crate::model::heard_members::HeardNodes;
 use crate::model::hello::Epoch;
 use crate::model::interface::InterfaceName;
@@ -117,7 +117,7 @@ pub struct Cluster {
     // A B-tree node stores eleven values inline, so large values are boxed.
     services: BTreeMap<ServiceKey, Box<Service>>,
     former_load_balancers: BTreeMap<ServiceKey, Box<Service>>,
-    /// Number of Services that have each address in their status.
+    /// Number of our Services that have each address in their status.
     status_ips: BTreeMap<IpAddr, u32>,
     written_hosts: BTreeMap<ServiceKey, Epoch>,
     endpoint_slices: EndpointSliceIndex,
@@ -141,6 +141,8 @@ pub struct Cluster {
     pub pools: KnownPools,
     /// Other controllers write the status of Services (`disable_service_updates`).
     follows_status: bool,
+    /// [`Config::class`].
+    class: ClassRule,
     /// [`Config::dsr`].
     dsr_by_default: bool,
     pending_lists: BTreeSet<InitialList>,
@@ -177,6 +179,7 @@ impl Default for Cluster {
             tenant_rules: TenantRules::Off,
             pools: KnownPools::default(),
             follows_status: false,
+            class: ClassRule { name: String::new(), accept_unset: true },
             dsr_by_default: false,
             pending_lists: [InitialList::Services, InitialList::EndpointSlices, InitialList::Nodes]
                 .into(),
@@ -189,6 +192,7 @@ impl Cluster {
     pub(crate) fn new(config: &Config) -> Self {
         let mut cluster = Self {
             follows_status: !config.update_status,
+            class: config.class.clone(),
             dsr_by_default: config.dsr,
             ..Self::default()
         };
@@ -398,15 +402,15 @@ impl Cluster {
             self.pools.forget_mark(&key);
         }
         self.former_load_balancers.remove(&key);
-        let by_status = self.count_status_ips(&key, &service.ingress);
+        let by_status = self.count_status_ips(&key, our_ingress(&service, &self.class));
         self.services.insert(key.clone(), Box::new(service));
         Affected::services([key]).and(by_status)
     }
 
     /// Counts the addresses of `ingress` instead of those in the known status of the Service `key`.
     fn count_status_ips(&mut self, key: &ServiceKey, ingress: &[Ingress]) -> Affected {
-        let known =
-            self.services.get(key).map(|known| known.ingress.as_slice()).unwrap_or_default();
+        let known = self.services.get(key).map(|known| our_ingress(known, &self.class));
+        let known = known.unwrap_or_default();
         let mut changed = Vec::new();
         for entry in ingress {
             let count = self.status_ips.entry(entry.ip).or_default();
@@ -664,4 +668,13 @@ impl Cluster {
         let awaits_subnets = self.awaits_subnets && self.is_listed();
         lists.chain(awaits_subnets.then_some("subnets of nodes"))
     }
+}
+
+/// Returns the status of `service` if kube-vip writes it. Other load balancers, such as that of k3s,
+/// write the real addresses of nodes there.
+fn our_ingress<'a>(service: &'a Service, class: &ClassRule) -> &'a [Ingress] {
+    if service.ignored || !class.accepts(service.load_balancer_class.as_deref()) {
+        return &[];
+    }
+    &service.ingress
 }
