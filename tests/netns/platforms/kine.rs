@@ -274,10 +274,12 @@ async fn address_moves_only_when_its_owner_alone_loses_the_database() -> Result<
     servers.check("MariaDB hangs", recorder, &owner, 0).await?;
 
     let recorder = AddressRecorder::start(&servers.lan, &[VIP]).await?;
-    servers.database.kill().await?;
+    // MariaDB cannot recover from a kill before it has first written out a new database.
+    servers.database.signal("TERM").await?;
+    servers.database.ended(LATER).await?;
     servers.await_health_of_all(DOWN).await?;
     servers.database = start_database(&servers.lan, &servers.folder).await?;
-    servers.check("MariaDB is killed", recorder, &owner, 0).await?;
+    servers.check("MariaDB is stopped", recorder, &owner, 0).await?;
 
     let recorder = AddressRecorder::start(&servers.lan, &[VIP]).await?;
     let fault = servers.lan.one_way(&owner, DATABASE_HOST).await?;
