@@ -257,7 +257,7 @@ impl Controller {
         }
         for node_error in self.node_errors.update(plan.node_errors) {
             tracing::error!(error = %node_error, "problem on this node");
-            self.warning_reporter.report_node_error(&self.node, &node_error);
+            self.warning_reporter.report_node_error(&self.node, node_error);
         }
     }
 

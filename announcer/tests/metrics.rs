@@ -121,7 +121,7 @@ fn documentation_has_every_metric() {
 /// Returns the series that have `name` in a label.
 fn series_of(registry: &Registry, name: &str) -> Vec<String> {
     let mut text = String::new();
-    encode(&mut text, registry).unwrap();
+    assert_eq!(encode(&mut text, registry), Ok(()));
     text.lines().filter(|line| line.contains(&format!("=\"{name}"))).map(str::to_owned).collect()
 }
 

@@ -157,7 +157,8 @@ impl Lab {
         ensure!(self.create(imap).await? == shared, "one sharing key has two addresses");
         let both = self.create(from("both")).await?;
         let public = self.create(from("public")).await?;
-        self.routed = vec![(both[0], 1), (public[0], 2)];
+        let first = |addresses: &[IpAddr]| addresses.first().copied().context("no address");
+        self.routed = vec![(first(&both)?, 1), (first(&public)?, 2)];
         self.layer2 = [dmz, shared, both].concat();
         Ok(())
     }

@@ -70,7 +70,7 @@ enum SimEvent {
     /// For the process with this number of starts.
     ToNode(usize, u32, Box<NodeInput>),
     Start(usize),
-    Write(usize, ServiceKey, StatusUpdate),
+    Write(usize, ServiceKey, Box<StatusUpdate>),
     Allocate(String),
     Elect,
 }
@@ -244,7 +244,9 @@ impl World {
                     self.schedule_election();
                 }
             }
-            NodeOutput::Write(key, update) => self.after(50, SimEvent::Write(index, key, update)),
+            NodeOutput::Write(key, update) => {
+                self.after(50, SimEvent::Write(index, key, Box::new(update)))
+            }
             NodeOutput::Dhcp { network, spec, mac, message } => {
                 let name = spec.client_name.as_ref().filter(|_| message.family == Family::V4);
                 let client = name.map_or(spec.mac, |name| derived_mac(name));

@@ -171,7 +171,7 @@ pub(crate) struct FrameSender {
 
 impl FrameSender {
     pub(crate) fn send(&self, frame: &[u8]) -> Result<(), SendFrameError> {
-        let (header, packet) = Header::decode(frame).unwrap();
+        let Ok((header, packet)) = Header::decode(frame) else { return self.socket.send(frame) };
         let family = match header.ether_type {
             EtherType::ARP => Family::V4,
             EtherType::IPV6 if is_ndp(packet) => Family::V6,

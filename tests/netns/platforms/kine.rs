@@ -155,10 +155,10 @@ impl Servers {
             .await?;
         let objects: Vec<Value> = serde_saphyr::from_multiple(&manifest)?;
         let daemon_set = objects.iter().find(|object| object["kind"] == "DaemonSet");
-        let container =
-            &daemon_set.context("no DaemonSet")?["spec"]["template"]["spec"]["containers"][0];
+        let variables =
+            daemon_set.context("no DaemonSet")?.pointer("/spec/template/spec/containers/0/env");
         let mut settings = Vec::new();
-        for variable in container["env"].as_array().context("no variables")? {
+        for variable in variables.and_then(Value::as_array).context("no variables")? {
             if let (Some(name), Some(value)) =
                 (variable["name"].as_str(), variable["value"].as_str())
             {

@@ -120,8 +120,9 @@ async fn await_own_address_first(segment: &BareSegment, vips: &[IpAddr]) -> Resu
         let mut order: Vec<IpAddr> =
             words.filter_map(|word| word.split_once('/')?.0.parse().ok()).collect();
         ensure!(order.first() == Some(&ipv4(11)), "{shown}");
-        order[1..].sort();
-        ensure!(order[1..] == *vips, "{shown}");
+        order.remove(0);
+        order.sort();
+        ensure!(order == vips, "{shown}");
         Ok(())
     })
     .await

@@ -206,8 +206,8 @@ fn node_is_not_pinged_at_a_vip() {
         |texts: &[&str]| Vec::from_iter(texts.iter().map(|text| text.parse::<IpAddr>().unwrap()));
     let service = web();
     let of_service = service.ingress[0].ip.to_string();
-    let mut state = State::default();
-    state.control_plane = Some(["192.0.2.40".parse().unwrap()].into());
+    let control_plane = Some(["192.0.2.40".parse().unwrap()].into());
+    let mut state = State { control_plane, ..State::default() };
     state.cluster.apply(ClusterEvent::ServiceUpdated(service));
     for (name, addresses) in
         [("n2", ips(&[&of_service, "2001:db8::2"])), ("n3", ips(&["192.0.2.40"]))]

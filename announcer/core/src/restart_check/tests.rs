@@ -38,7 +38,7 @@ fn play(
     proxy: Handshake,
 ) -> Option<Duration> {
     for letter in on_owner.chars() {
-        let now = checker.next_timeout().unwrap();
+        let Some(now) = checker.next_timeout() else { panic!("no round is due") };
         let [StartRound { targets, .. }] = &checker.handle_timeout(now)[..] else { panic!() };
         let answer = |list: &BTreeSet<_>, result| if list.is_empty() { Refused } else { result };
         let result = RoundResult {
