@@ -159,7 +159,10 @@ impl Run {
         if self.judge.kernels_changed {
             self.see_kernels();
         }
-        let open = !self.judge.overlaps.is_empty() || !self.judge.gaps.is_empty();
+        // Two owners have no overlap on record while they are split. Its end changes no kernel.
+        let has_two_owners =
+            (0..self.claims.len()).any(|claim| self.judge.answering(claim).count_ones() > 1);
+        let open = has_two_owners || !self.judge.overlaps.is_empty() || !self.judge.gaps.is_empty();
         if !calm || open || !self.network.is_whole() || self.judge.cut.is_some() {
             for claim in 0..self.claims.len() {
                 self.look_for_overlap(claim);
