@@ -92,7 +92,7 @@ fn k3s_script_and_program_pass_on_the_ports_for_rke2() {
         .output()
         .unwrap();
     let command =
-        "daemonset --controlplane --address 192.0.2.10 --controlPlaneHealthCheckPorts 9345";
+        "daemonset --controlplane --taint --address 192.0.2.10 --controlPlaneHealthCheckPorts 9345";
     let arguments: Vec<_> = command.split(' ').map(str::to_owned).collect();
     let printed = generate("manifest", &arguments, &Environment::default()).unwrap().yaml;
     let variable =

@@ -1,13 +1,12 @@
 //! Nodes that lack something which they need to serve: their addresses leave, and they say why.
 
 use anyhow::{Context, Result, ensure};
-use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kube::api::{Api, PostParams};
 use serde_json::json;
 use shared::tasks::AbortOnDrop;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use tests::api_proxy::ApiProxy;
 use tests::api_proxy::rules::{Fault, Rule};
+use tests::api_server::Stack;
 use tests::cluster::{LATER, wait};
 use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::BareSegment;
@@ -138,28 +137,27 @@ async fn api_servers_bound_to_node_addresses_are_checked_and_balanced() -> Resul
     let mut segment = BareSegment::with_slow_hellos(2).await?;
     let folder = ScratchFolder::new()?;
     let kubeconfig = kubeconfig_with_vip(&segment, &folder)?;
-    // The server of n2 is bound to an address that only `kubernetes_addr` tells of.
-    segment.ip("n2", "address add 198.18.0.22/32 dev eth0").await?;
     let api = segment.api.address();
     let first = ApiUplink::open_at(&segment, "n1", (ipv4(11), 6443).into(), api)?;
-    let _second = ApiUplink::open_at(&segment, "n2", (ipv4(22), 6443).into(), api)?;
     let mut settings = vec![("lb_enable", "true"), ("KUBECONFIG", kubeconfig.as_str())];
     settings.extend(CONTROL_PLANE);
-    // The test server advertises an address outside the segment. The slice has the real ones.
-    let slice = serde_json::from_value(json!({
-        "metadata": {"name": "kubernetes-nodes", "labels": {"kubernetes.io/service-name": "kubernetes"}},
-        "addressType": "IPv4",
-        "ports": [{"name": "https", "port": 6443}],
-        "endpoints": [{"addresses": ["198.18.0.11"]}, {"addresses": ["198.18.0.22"]}],
-    }))?;
-    let slices = Api::<EndpointSlice>::namespaced(segment.api.client.clone(), "default");
-    slices.create(&PostParams::default(), &slice).await?;
+    // The load balancers learn the address that the test server advertises. Each node leads it there.
+    let advertised = SocketAddr::new(Stack::Dual.advertised().parse()?, api.port());
+    let mut uplinks = Vec::new();
+    for node in ["n1", "n2"] {
+        segment.ip(node, &format!("address add {}/32 dev lo", advertised.ip())).await?;
+        uplinks.push(ApiUplink::open_at(&segment, node, advertised, api)?);
+    }
 
     segment.start_announcer("n1", &settings)?;
     await_healthy(&segment, "n1").await?;
     await_answer_at_vip(&segment).await?;
 
-    settings.push(("kubernetes_addr", "https://198.18.0.22:6443"));
+    // The server of n2 is bound to an address on `lo`, which only `kubernetes_addr` tells of.
+    let bound = SocketAddr::new(advertised.ip(), 6443);
+    let _second = ApiUplink::open_at(&segment, "n2", bound, api)?;
+    let url = format!("https://{bound}");
+    settings.push(("kubernetes_addr", url.as_str()));
     segment.start_announcer("n2", &settings)?;
     await_healthy(&segment, "n2").await?;
     await_owner(&segment, ipv4(200), "n1").await?;
