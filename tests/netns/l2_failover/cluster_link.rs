@@ -27,19 +27,29 @@ async fn address_on_another_link_leaves_a_node_that_alone_is_cut_off() -> Result
     add_common_network(&segment).await?;
     let on = |name: &str| json!({"metadata": {"annotations": {SERVICE_INTERFACE: name}}});
     segment.expose_with("dmz", &[address], segment.nodes(), &on("eth1")).await?;
-    // An interface without carrier that a tenant names keeps no node from taking over.
+    segment.start_announcer("n1", &[])?;
+    await_owner(&segment, address, "n1").await?;
+    for node in ["n2", "n3"] {
+        segment.start_announcer(node, &[])?;
+    }
+
+    // An interface without carrier that a tenant names keeps no node from taking over. Discovery
+    // never ends on it, so the segment settles before that.
+    let _typo = segment.begin_fault().await?;
     for node in segment.nodes() {
         shell(&segment, node, "ip link add unused type veth peer name unused-peer").await?;
     }
     segment
         .expose_with("typo", &["203.0.113.101".parse()?], segment.nodes(), &on("unused"))
         .await?;
-    segment.start_announcer("n1", &[])?;
-    await_owner(&segment, address, "n1").await?;
-    for node in ["n2", "n3"] {
-        segment.start_announcer(node, &[])?;
+    for node in segment.nodes() {
+        wait::answer(&format!("{node} to know the unused interface"), LATER, || async {
+            let interfaces = segment.status_of(node).await?.interfaces;
+            ensure!(interfaces.iter().any(|known| known.interface == "unused"), "{interfaces:?}");
+            Ok(())
+        })
+        .await?;
     }
-    segment.settled().await?;
 
     let _first_cut = segment.cut("n1").await?;
     await_note(&segment, "n1", NOTE).await?;
