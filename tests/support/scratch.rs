@@ -16,11 +16,18 @@ impl ScratchFolder {
     /// # Errors
     /// It cannot be made.
     pub fn new() -> Result<Self> {
-        // A file's name that nobody else has, for a folder.
-        let name = ScratchFile::with("")?;
-        let path = name.path().with_extension("d");
-        std::fs::create_dir(&path).with_context(|| format!("cannot make {}", path.display()))?;
-        Ok(Self { path })
+        loop {
+            // A file's name that nobody else has, for a folder.
+            let name = ScratchFile::with("")?;
+            let path = name.path().with_extension("d");
+            // A test that was killed may have had the same process ID.
+            if path.exists() {
+                continue;
+            }
+            std::fs::create_dir(&path)
+                .with_context(|| format!("cannot make {}", path.display()))?;
+            return Ok(Self { path });
+        }
     }
 
     /// Where it is.
