@@ -2,7 +2,7 @@
 # An edit is judged by the keys that it changes, and nothing else in the cluster is looked at. What the API server cannot
 # judge it lets through: the cloud provider names what is wrong all the same.
 #
-# With KUBEVIP_NAMESPACE or KUBEVIP_CONFIG_MAP: the two names stand in matchConstraints.
+# With KUBEVIP_NAMESPACE or KUBEVIP_CONFIG_MAP: the two names stand in matchConstraints, of both policies.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -26,12 +26,42 @@ spec:
     expression: >-
       object.data.filter(key, oldObject == null || !has(oldObject.data) || !(key in oldObject.data)
       || oldObject.data[key] != object.data[key])
+  # CEL has no YAML parser. So a named pool or a peer is split into its fields by a regular expression, and is judged only if
+  # these add up to its whole text. First its key, and its text without comments and empty lines.
+  - name: texts
+    expression: >-
+      variables.changed.filter(key, key.matches('^(pool|peer)-.') && size(object.data[key]) <= 65536 && !object.data[key].contains('\x00'))
+      .map(key, [string(key), string(object.data[key]).replace('\ufeff', '').replace('\u00a0', ' ').replace('\t', ' ').replace('\r', '\n')
+      .split('\n').map(line, line.find('^( *[^ #][^ ]*)*')).filter(line, line != '' && line != '---').join('\n') + '\n'])
+  # In flow style and JSON a field is a name, one value or list, and a comma or the last brace. In block style it begins in the
+  # first column and includes the indented lines and list items after it; no quote or list may be open at the next field.
+  - name: documents
+    expression: >-
+      variables.texts.map(it, {'key': [it[0]], 'text': [it[1]], 'fields': it[1].startsWith('{')
+      ? it[1].findAll(r"""\s*([A-Za-z][\w-]* *:\s|"[\w-]+" *:|'[\w-]+' *:)\s*("[^"\\]*"|'[^']*'|\[([^][{}"']|"[^"\\]*"|'[^']*')*\]|[^][{}"',]+)\s*(,\s*\}\n|,|\}\n)""")
+      : it[1].findAll(r"""([A-Za-z][\w -]*|"[\w-]+" *|'[\w-]+' *):((\n-?)? ([^][{}"'\n]|"[^"\\\n]*"|'[^'\n]*'|\[([^][{}"'\n]|\n |"[^"\\\n]*"|'[^'\n]*')*\n?\])*)*\n""")})
+      .filter(it, (it.text[0].startsWith('{') ? '{' : '') + it.fields.join('') == it.text[0])
+  # For each document its fields: key, name as the programs compare it, name as written, value.
+  - name: fields
+    expression: >-
+      variables.documents.map(document, document.fields.map(field, [field.find(r'[\w-][\w -]*').trim(), field.split(':', 2)[1]])
+      .map(it, [document.key[0], it[0].lowerAscii().replace('-', '').replace('_', ''), it[0], it[1]]))
+  # The values that are judged: key, name, and the items joined by commas. Left out are those with an anchor, a tag, an escape
+  # or a block scalar, and those in which a range or a CIDR may go on in the next line.
+  - name: values
+    expression: >-
+      variables.fields.map(fields, fields.filter(it, it[1] in ['addresses', 'address', 'announce', 'gateway']
+      && !it[3].matches(r'[&!|>#\\]|[^ -~\n]|[-/] *\n|\n */'))
+      .map(it, [it[0], it[1], it[3].findAll(r"""[^][{}"',\s-][^][{}"',\n]*""").map(item, item.trim()).join(',')]))
   # For each key that names a pool: itself, and its elements without blanks. A value of 100,000 letters takes a second or
   # two; a longer one is not judged.
   - name: pools
     expression: >-
-      variables.changed.filter(key, key.startsWith('cidr-') && key != 'cidr-' || key.startsWith('range-') && key != 'range-')
-      .filter(key, size(object.data[key]) <= 100000).map(key, {'key': [string(key)], 'elements': string(object.data[key]).split(',')
+      (variables.changed.filter(key, key.startsWith('cidr-') && key != 'cidr-' || key.startsWith('range-') && key != 'range-')
+      .filter(key, size(object.data[key]) <= 100000).map(key, [string(key), string(object.data[key])])
+      + variables.values.map(values, values.filter(it, it[1] == 'addresses')).filter(found, size(found) > 0)
+      .map(found, [found[0][0], found[0][2]]))
+      .map(pool, {'key': [pool[0]], 'elements': pool[1].split(',')
       .map(element, element.split('-').map(part, part.split('/').map(word, word.trim()).join('/')).join('-'))
       .filter(element, element != '')})
   - name: empty
@@ -94,13 +124,69 @@ spec:
     expression: >-
       variables.changed.filter(key, key.startsWith('allow-features-') && key != 'allow-features-' &&
       !object.data[key].matches(r'^\s*((dhcp|mac-address|interface|port-mapping|egress)\s*)?(,\s*((dhcp|mac-address|interface|port-mapping|egress)\s*)?)*$'))
-  - name: withoutAddresses   # CEL has no YAML parser, so this is all that is checked of a named pool
+  # These two also hold for values that are not among the documents. An escape or an explicit key may spell any name.
+  - name: withoutAddresses
     expression: >-
-      variables.changed.filter(key, key.startsWith('pool-') && key != 'pool-' && !object.data[key].matches(r'(?i)addresses\W*:'))
+      variables.changed.filter(key, key.startsWith('pool-') && key != 'pool-' && !object.data[key]
+      .replace('-', '').replace('_', '').replace('\ufeff', '').matches(r'(?i)addresses\W*:|[\\?]'))
   - name: peersWithoutAddress
     expression: >-
-      variables.changed.filter(key, key.startsWith('peer-') && key != 'peer-' && !object.data[key].matches(r'(?i)(address|interface)\W*:'))
+      variables.changed.filter(key, key.startsWith('peer-') && key != 'peer-' && !object.data[key]
+      .replace('-', '').replace('_', '').replace('\ufeff', '').matches(r'(?i)(address|interface)\W*:|[\\?]'))
+  - name: poolFields
+    expression: >-
+      ['addresses', 'auto-assign', 'namespaces', 'services', 'priority', 'announce', 'nodes', 'preferred-nodes', 'interface',
+      'vlan', 'gateway', 'peers', 'communities', 'local-preference', 'aggregation', 'aggregation-v6']
+  - name: peerFields
+    expression: >-
+      ['address', 'interface', 'as', 'local-as', 'nodes', 'source', 'router-id', 'port', 'hold-time', 'keepalive',
+      'password-file', 'multihop', 'ttl-security', 'next-hop', 'graceful-notification', 'role', 'communities',
+      'local-preference', 'med', 'prepend', 'bfd', 'bfd-receive-interval', 'bfd-transmit-interval', 'bfd-detect-multiplier']
+  - name: knownNames
+    expression: >-
+      {'pool-': variables.poolFields.map(name, name.replace('-', '')), 'peer-': variables.peerFields.map(name, name.replace('-', ''))}
+  - name: unknownFields   # key, name as written
+    expression: >-
+      variables.fields.map(fields, fields.filter(it, !(it[1] in variables.knownNames[it[0].substring(0, 5)])))
+      .filter(fields, size(fields) > 0).map(fields, [fields[0][0], fields[0][2]])
+  - name: unknownModes
+    expression: >-
+      variables.values.map(values, values.filter(it, it[1] == 'announce' && !(it[2].lowerAscii() in ['layer2', 'bgp', 'both', 'none']))
+      .map(it, it[0] + ': announce: ' + strings.quote(it[2])).join(', ')).filter(said, said != '')
+  - name: malformedGateways
+    expression: >-
+      variables.values.map(values, values.filter(it, it[1] == 'gateway' && !it[2].matches(r'^([ ,]*[0-9a-fA-F.:]+/[0-9]+)+$'))
+      .map(it, it[0] + ': gateway: ' + strings.quote(it[2])).join(', ')).filter(said, said != '')
+  - name: malformedPeerAddresses   # the programs read IPv4 written as IPv6 here, and isIP does not
+    expression: >-
+      variables.values.map(values, values.filter(it, it[1] == 'address' && !isIP(it[2]) && !it[2].matches('(?i)^gateway$|:ffff:'))
+      .map(it, it[0] + ': address: ' + strings.quote(it[2])).join(', ')).filter(said, said != '')
+  - name: peersWithoutAs   # an unnumbered peer needs none
+    expression: >-
+      variables.fields.filter(fields, fields.exists(it, it[1] == 'address') && !fields.exists(it, it[1] == 'as'))
+      .map(fields, fields[0][0])
   validations:
+  - expression: size(variables.unknownFields) == 0
+    message: a named pool or a peer has an unknown field; correct or remove it
+    messageExpression: >-
+      variables.unknownFields[0][0] + ': unknown field ' + strings.quote(variables.unknownFields[0][1]) + '; remove it, or use one of '
+      + (variables.unknownFields[0][0].startsWith('pool-') ? variables.poolFields : variables.peerFields).join(', ')
+  - expression: size(variables.unknownModes) == 0
+    message: a pool has an unknown mode in announce; write layer2, bgp, both or none
+    messageExpression: >-
+      variables.unknownModes.join(', ') + ' is not one of layer2, bgp, both, none'
+  - expression: size(variables.malformedGateways) == 0
+    message: the gateway of a pool cannot be read; write for example 192.0.2.1/24
+    messageExpression: >-
+      variables.malformedGateways.join(', ') + ' is not an address with the prefix length of its subnet; write for example 192.0.2.1/24'
+  - expression: size(variables.malformedPeerAddresses) == 0
+    message: the address of a peer cannot be read; write an IP address, or gateway
+    messageExpression: >-
+      variables.malformedPeerAddresses.join(', ') + ' is neither an IP address nor the word gateway'
+  - expression: size(variables.peersWithoutAs) == 0
+    message: a peer has no field as; add its AS number
+    messageExpression: >-
+      variables.peersWithoutAs.join(', ') + ' has no field as; write for example as: 64501'
   - expression: size(variables.peersWithoutAddress) == 0
     messageExpression: >-
       variables.peersWithoutAddress.join(', ') + ' has no field address; write for example address: 192.0.2.1'
@@ -149,3 +235,44 @@ metadata:
 spec:
   policyName: kubevip-pools
   validationActions: [Deny]
+---
+# Warns of keys that the programs ignore. A binding either denies or warns, so this is a policy of its own.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: kubevip-unknown-keys
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [configmaps]
+      resourceNames: [kubevip]
+    namespaceSelector:
+      matchLabels: {kubernetes.io/metadata.name: kube-system}
+  matchConditions:
+  - name: it-has-data
+    expression: has(object.data)
+  variables:
+  - name: unknown
+    expression: >-
+      object.data.filter(key, oldObject == null || !has(oldObject.data) || !(key in oldObject.data)
+      || oldObject.data[key] != object.data[key])
+      .filter(key, !(key in ['search-order', 'skip-end-ips-in-cidr']) && !key.matches('^(pool|peer)-.')
+      && !key.matches('^(cidr|range|allow-share|allow-features|interface)-[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$'))
+  validations:
+  - expression: size(variables.unknown) == 0
+    message: the ConfigMap has unknown keys, which are ignored; kube-vip-cloud-provider check names them
+    messageExpression: >-
+      'unknown key, which is ignored: ' + variables.unknown.join(', ') + '; valid keys are pool-<name>, peer-<name>, cidr-<namespace>, '
+      + 'range-<namespace>, allow-share-<namespace>, allow-features-<namespace>, interface-<namespace>, search-order and skip-end-ips-in-cidr'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: kubevip-unknown-keys
+spec:
+  policyName: kubevip-unknown-keys
+  validationActions: [Warn]

@@ -1,6 +1,7 @@
 //! The policy of manifests/pools-policy.yaml against the parser that the cloud provider reads pools with: what one accepts
 //! the other does, row by row and for values made by chance.
 
+mod named;
 mod rows;
 
 use anyhow::{Context, Result, ensure};
