@@ -11,6 +11,7 @@ pub mod help;
 pub mod import;
 pub mod pools;
 mod reservations;
+mod yaml_limits;
 
 use crate::config;
 use crate::config::{CLUSTER_SETTINGS, ClusterOptions, SETTINGS};

@@ -9,7 +9,7 @@
 //! ```
 
 use crate::config::Config;
-use crate::invalid_pools::InvalidPoolReporter;
+use crate::config_map_reporter::ConfigMapReporter;
 use crate::metal::MetalDriver;
 use crate::metrics::Metrics;
 use crate::reserved_addresses::watch_reserved_addresses;
@@ -152,7 +152,7 @@ struct Term<'a> {
     service_events: EventDeduplicator,
     /// Whether the ConfigMap with the address pools does not exist, which is logged once.
     config_map_missing: bool,
-    invalid_pools: InvalidPoolReporter,
+    config_map_reporter: ConfigMapReporter,
     /// Services whose writes are not in the queue yet, with the time when the change that caused the write was
     /// received.
     unqueued: BTreeMap<ServiceKey, Time>,
@@ -185,7 +185,7 @@ impl<'a> Term<'a> {
                 .with_config_map(Some(config.pools.clone()))
                 .with_tenant_isolation(config.tenant_isolation),
             config_map_missing: false,
-            invalid_pools: InvalidPoolReporter::new(
+            config_map_reporter: ConfigMapReporter::new(
                 context.client.clone(),
                 context.recorder.clone(),
             ),
@@ -236,26 +236,24 @@ impl<'a> Term<'a> {
         }
         self.queue_patches();
         self.context.metrics.update_pools(&self.ipam);
+        self.config_map_reporter.report_acceptance(&self.ipam);
     }
 
     fn apply_event(&mut self, event: Event) {
-        let pools = matches!(event, Event::PoolsChanged(_));
-        if pools {
-            let is_missing = event == Event::PoolsChanged(None);
-            if is_missing && !self.config_map_missing && self.metal.is_none() {
-                let config_map = self.ipam.config_map().map(tracing::field::display);
-                tracing::warn!(
-                    config_map,
-                    "the ConfigMap with the address pools does not exist: create it, or name another one with \
+        let Event::PoolsChanged(data) = &event else { return self.ipam.apply(event) };
+        let data = data.clone();
+        let is_missing = data.is_none();
+        if is_missing && !self.config_map_missing && self.metal.is_none() {
+            let config_map = self.ipam.config_map().map(tracing::field::display);
+            tracing::warn!(
+                config_map,
+                "the ConfigMap with the address pools does not exist: create it, or name another one with \
                      KUBEVIP_CONFIG_MAP and KUBEVIP_NAMESPACE"
-                );
-            }
-            self.config_map_missing = is_missing;
+            );
         }
+        self.config_map_missing = is_missing;
         self.ipam.apply(event);
-        if pools {
-            self.invalid_pools.update(&self.ipam);
-        }
+        self.config_map_reporter.report_version(data, &self.ipam, &self.context.metrics);
     }
 
     /// Publishes the plan of one Service: its Warning Event, the refusal metric and its patch.

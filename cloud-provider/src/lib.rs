@@ -3,8 +3,8 @@
 pub mod app;
 pub mod commands;
 pub mod config;
+mod config_map_reporter;
 pub mod controller;
-mod invalid_pools;
 mod metal;
 pub mod metrics;
 mod original_provider;

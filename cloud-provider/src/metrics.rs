@@ -47,6 +47,12 @@ pub struct Metrics {
     seconds_to_write: Histogram,
     refusals: Family<ReasonLabel, Counter>,
     pool_gauges: PoolCollector,
+    invalid_keys: Family<KeyLabel, Gauge>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct KeyLabel {
+    key: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -79,6 +85,7 @@ impl Metrics {
             seconds_to_write: Histogram::new(SECONDS_TO_WRITE_BUCKETS),
             refusals: Family::default(),
             pool_gauges: PoolCollector::default(),
+            invalid_keys: Family::default(),
         };
         for reason in RefusalReason::ALL {
             drop(metrics.refusals.get_or_create(&ReasonLabel::from_reason(reason)));
@@ -117,6 +124,11 @@ impl Metrics {
             "Reservations at Equinix Metal that belong to no Service, and still cost money",
             metrics.unused_reservations.clone(),
         );
+        registry.register(
+            "invalid_config_keys",
+            "1 for each key of the ConfigMap with an invalid pool, peer or option; at most 100",
+            metrics.invalid_keys.clone(),
+        );
         registry.register_collector(Box::new(metrics.pool_gauges.clone()));
         metrics
     }
@@ -137,6 +149,14 @@ impl Metrics {
         self.pool_gauges.set(ipam.pool_states().collect(), ipam.refusal_counts().clone());
     }
 
+    /// Replaces the keys of the ConfigMap that are invalid.
+    pub fn set_invalid_keys(&self, keys: Vec<String>) {
+        self.invalid_keys.clear();
+        for key in keys {
+            self.invalid_keys.get_or_create(&KeyLabel { key }).set(1);
+        }
+    }
+
     /// Sets the numbers of all reservations and of the unused ones.
     pub fn set_reservations(&self, all: usize, unused: usize) {
         self.reservations.set(i64::try_from(all).unwrap_or(i64::MAX));
@@ -146,6 +166,7 @@ impl Metrics {
     /// Clears the gauges of pools, reservations and waiting Services: only the leader knows their values.
     pub fn clear_ipam_gauges(&self) {
         self.set_reservations(0, 0);
+        self.invalid_keys.clear();
         self.pool_gauges.set(Vec::new(), std::collections::BTreeMap::new());
     }
 }

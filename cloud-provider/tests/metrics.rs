@@ -17,6 +17,7 @@ fn registry() -> Registry {
     ]);
     state.apply(Event::PoolsChanged(Some(pools)));
     metrics.update_pools(&state);
+    metrics.set_invalid_keys(vec!["pool-lan".to_owned()]);
     registry
 }
 

@@ -228,7 +228,8 @@ impl IpamState {
 }
 
 /// Joins names: `a, b and c`, or `a, b, c, d, e and 7 others`.
-fn join_names(names: &[String]) -> String {
+#[must_use]
+pub fn join_names(names: &[String]) -> String {
     let mut shown: Vec<String> = names.iter().take(MAX_LISTED_NAMES).cloned().collect();
     let last = match names.len().saturating_sub(MAX_LISTED_NAMES) {
         0 => shown.pop().unwrap_or_default(),
@@ -260,7 +261,7 @@ fn check_keys(
         .collect()
 }
 
-fn check_unknown_key(key: &str) -> Option<Finding> {
+pub(crate) fn check_unknown_key(key: &str) -> Option<Finding> {
     let finding = |message: String| Some(Finding::for_key(key, Rule::KeyUnknown, message));
     if [SEARCH_ORDER_KEY, SKIP_ENDS_KEY].contains(&key)
         || pool_name(key).is_some()
@@ -516,6 +517,13 @@ fn check_peers(pools: &Pools) -> Vec<Finding> {
             findings.push(Finding::for_key(key, Rule::PeerSyntax, fault));
         }
     }
+    findings.extend(check_peer_names(pools));
+    findings
+}
+
+/// Returns an error for each peer that a pool names, and that has no key.
+pub(crate) fn check_peer_names(pools: &Pools) -> Vec<Finding> {
+    let mut findings = Vec::new();
     let known: BTreeSet<&str> = pools.peers().map(|(name, _)| name).collect();
     for pool in pools.valid_named() {
         let Some(announcement) = &pool.announcement else { continue };
@@ -558,7 +566,7 @@ fn check_values(data: &BTreeMap<String, String>) -> Vec<Finding> {
     data.iter().flat_map(|(key, value)| check_value(key, value)).collect()
 }
 
-fn check_value(key: &str, value: &str) -> Vec<Finding> {
+pub(crate) fn check_value(key: &str, value: &str) -> Vec<Finding> {
     let text = value.trim();
     let option = |message| vec![Finding::for_key(key, Rule::OptionValue, message)];
     if is_pool_key(key) {

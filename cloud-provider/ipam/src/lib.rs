@@ -16,6 +16,7 @@ pub mod allocate;
 pub mod check_config_map;
 pub mod cloud;
 mod cloud_needs;
+pub mod config_map_status;
 pub mod conflict;
 pub mod explain;
 pub mod fencing;

@@ -5,9 +5,10 @@ pub(super) mod service_choices;
 
 use crate::commands::Command;
 use crate::commands::pools::read_cluster;
+use crate::commands::yaml_limits::{exceeds_limit, parse_within_limits};
 use crate::config::ClusterOptions;
 use anyhow::{Context, ensure};
-use ipam::check_config_map::{Finding, Rule, Severity, validate};
+use ipam::check_config_map::{Finding, Rule, Severity, join_names, validate};
 use ipam::state::Snapshot;
 use parsed_pools::{ParsedPool, announcement_table, parse_pools, pool_table};
 use serde::Serialize;
@@ -341,8 +342,8 @@ pub(super) fn find_config_map(files: &[InputFile], key: &ObjectKey) -> ParsedCon
             Ok(documents) => documents
                 .into_iter()
                 .for_each(|document| collect_objects(document, &file.name, &mut objects)),
-            Err(why) => {
-                let message = format!("{} is not valid YAML: {why}", file.name);
+            Err(fault) => {
+                let message = format!("{} {fault}", file.name);
                 findings.push(Finding::for_config_map(Rule::NotYaml, message));
             }
         }
@@ -389,7 +390,11 @@ pub(super) fn find_config_map(files: &[InputFile], key: &ObjectKey) -> ParsedCon
 /// Parses the documents of a file. What copying from a web page has left is named instead of what the parser says: that
 /// blames a later line, or takes a no-break space for a part of a key or a name.
 fn parse_documents(text: &str) -> Result<Vec<Value>, String> {
-    let parsed = serde_saphyr::from_multiple::<Value>(text)
+    let parsed = parse_within_limits(text);
+    if parsed.as_ref().is_err_and(exceeds_limit) {
+        return Err("has too many values, aliases or levels of nesting: check the ConfigMap in a file of its own".to_owned());
+    }
+    let parsed = parsed
         .map_err(|error| error.without_snippet().render_with_formatter(&UserMessageFormatter));
     let is_misread = |document: &Value| {
         let names = [
@@ -407,19 +412,20 @@ fn parse_documents(text: &str) -> Result<Vec<Value>, String> {
             _ => false,
         })
     };
-    match (parsed, copy_and_paste_fault(text)) {
+    let parsed = match (parsed, copy_and_paste_fault(text)) {
         (Ok(documents), Some(fault)) if documents.iter().any(is_misread) => Err(fault),
         // The no-break space may be part of a text, and the error another one.
         (Err(error), Some(_)) if !is_valid_after_clean_up(text) => Err(error),
         (Err(_), Some(fault)) => Err(fault),
         (parsed, _) => parsed,
-    }
+    };
+    parsed.map_err(|why| format!("is not valid YAML: {why}"))
 }
 
 fn is_valid_after_clean_up(text: &str) -> bool {
     let lines = text.lines().filter(|line| !line.starts_with("```"));
     let clean = lines.collect::<Vec<_>>().join("\n").replace('\u{a0}', " ");
-    serde_saphyr::from_multiple::<Value>(&clean).is_ok()
+    parse_within_limits(&clean).is_ok()
 }
 
 fn collect_objects<'a>(document: Value, file: &'a str, objects: &mut Vec<Object<'a>>) {
@@ -450,7 +456,7 @@ fn missing_config_map_finding(key: &ObjectKey, objects: &[Object<'_>]) -> Findin
     let others: Vec<_> = objects.iter().filter(is_similar).map(Object::describe).collect();
     let alternatives = match others.is_empty() {
         true => String::new(),
-        false => format!(" (found {})", others.join(" and ")),
+        false => format!(" (found {})", join_names(&others)),
     };
     let has_wrong_kind = |object: &Object<'_>| {
         !object.is_config_map()

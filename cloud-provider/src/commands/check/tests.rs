@@ -239,3 +239,23 @@ fn service_without_a_family_is_not_promised_an_ipv6_pool() {
     let text = checked(&[&with_named_pool("'addresses: 2001:db8::/64'"), service]).text();
     assert!(text.contains("pool-dmz has no IPv4 addresses"), "{text}");
 }
+
+#[test]
+fn config_map_is_found_among_the_manifests_of_a_large_repository() {
+    let many_documents = "---\nkind: ServiceAccount\n".repeat(1_500);
+    let many_values = format!("kind: Other\nvalues: [{}]\n", "1,".repeat(260_000));
+    let many_aliases = format!("base: &a {{b: c}}\nuses:\n{}", "- <<: *a\n".repeat(11_000));
+    let many_comments = format!("a:\n{}  - b\n", "  # a line\n".repeat(2_000));
+    for other in [many_documents, many_values, many_aliases, many_comments] {
+        let parsed = parsed(&[&format!("{other}---\n{GOOD}")]);
+        assert_eq!(parsed.findings, [], "{}", other.lines().next().unwrap());
+        assert!(parsed.data.is_some());
+    }
+}
+
+#[test]
+fn file_beyond_a_limit_is_not_called_invalid() {
+    let deep = format!("{}{}", "[".repeat(200), "]".repeat(200));
+    let message = parsed(&[&deep]).findings[0].to_string();
+    assert!(message.starts_with("0.yaml has too many values, aliases or levels"), "{message}");
+}

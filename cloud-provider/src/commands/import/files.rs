@@ -3,14 +3,12 @@
 use super::Source;
 use crate::commands::check::InputFile;
 use crate::commands::check::service_choices::read_service;
+use crate::commands::yaml_limits::{exceeds_limit, parse_within_limits};
 use ipam::metallb_import::Messages;
 use ipam::state::{Event, Snapshot};
 use serde_json::Value;
 use types::address::Family;
 use types::text::copy_and_paste_fault;
-
-/// Most YAML values in a file. The parser's default is too low for the Services of a large cluster.
-const MAX_VALUES: usize = 4_000_000;
 
 /// Returns the objects of all `files`. `class` is the one that the provider serves.
 pub(super) fn read(
@@ -57,16 +55,11 @@ fn add_objects(mut document: Value, objects: &mut Vec<Value>) {
 
 /// Parses YAML documents. An error names only the line, because the words of the parser may quote a password.
 pub(super) fn parse_yaml(text: &str) -> Result<Vec<Value>, String> {
-    let options = serde_saphyr::options! {
-        budget: serde_saphyr::budget! {
-            max_nodes: MAX_VALUES, max_events: 2 * MAX_VALUES, max_documents: MAX_VALUES
-        },
-    };
-    let error = match serde_saphyr::from_multiple_with_options::<Value>(text, options) {
+    let error = match parse_within_limits(text) {
         Ok(documents) => return Ok(documents),
         Err(error) => error,
     };
-    if matches!(error.without_snippet(), serde_saphyr::Error::Budget { .. }) {
+    if exceeds_limit(&error) {
         return Err("it has too many values, aliases or levels of nesting".to_owned());
     }
     if let Some(fault) = copy_and_paste_fault(text) {

@@ -1,3 +1,4 @@
+mod config_map;
 mod fixture;
 
 use crate::config;

@@ -1,4 +1,5 @@
 use crate::config;
+use crate::config_map_reporter::ACCEPTED_REASON;
 use crate::controller::{TermContext, run_while_leader};
 use crate::metrics::Metrics;
 use prometheus_client::registry::Registry;
@@ -18,6 +19,8 @@ pub(super) struct TermFixture {
     pub(super) shutdown_tx: watch::Sender<bool>,
     pub(super) ready_rx: watch::Receiver<bool>,
     pub(super) term: AbortOnDrop<()>,
+    /// The messages of the Events for accepted versions of the ConfigMap, which are answered here.
+    pub(super) accepted_versions: Vec<String>,
     server: MockApiServer,
     registry: Registry,
     services: Vec<Value>,
@@ -63,6 +66,7 @@ impl TermFixture {
             shutdown_tx,
             ready_rx,
             term,
+            accepted_versions: Vec::new(),
             server,
             registry,
             services,
@@ -77,10 +81,9 @@ impl TermFixture {
     pub(super) async fn request(&mut self) -> MockRequest {
         loop {
             let request = self.server.next_request().await;
-            if request.method != "GET" {
-                return request;
+            if let Some(other) = self.answer_routine(request) {
+                return other;
             }
-            self.answer_get(request);
         }
     }
 
@@ -90,7 +93,7 @@ impl TermFixture {
         loop {
             tokio::time::sleep(Duration::from_secs(1)).await;
             let Some(request) = self.server.try_next_request() else { return others };
-            if request.method == "GET" { self.answer_get(request) } else { others.push(request) }
+            others.extend(self.answer_routine(request));
         }
     }
 
@@ -103,6 +106,19 @@ impl TermFixture {
             request.accept();
         }
         lines
+    }
+
+    /// Answers the requests that every term makes, and returns any other.
+    fn answer_routine(&mut self, request: MockRequest) -> Option<MockRequest> {
+        if request.method == "GET" {
+            self.answer_get(request);
+        } else if request.body["reason"] == ACCEPTED_REASON {
+            self.accepted_versions.push(request.body["message"].as_str().unwrap().to_owned());
+            request.accept();
+        } else {
+            return Some(request);
+        }
+        None
     }
 
     fn answer_get(&mut self, request: MockRequest) {
