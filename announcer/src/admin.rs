@@ -17,6 +17,7 @@ use announcer_core::model::interface_input::{
     InstalledByInterface, InterfaceInput, InterfaceInputs,
 };
 use announcer_core::model::vip_groups::OwnershipByInterface;
+use announcer_core::planner::withheld::WithheldVips;
 use announcer_core::status::{ServiceReport, Status, StatusContext};
 use anyhow::Context as _;
 use shared::cli::OutputFormat;
@@ -49,6 +50,7 @@ pub(crate) fn start(
         interfaces_rx: context.interfaces.subscribe(),
         ownership_rx: context.ownership.subscribe(),
         installed_rx: context.installed.subscribe(),
+        withheld_rx: daemon.watch_plan_part(|plan, _| plan.withheld_vips.clone()),
         cache: Mutex::default(),
         address_metrics: AddressMetrics::register(&mut registry),
         addresses_updated_at: Mutex::default(),
@@ -154,6 +156,7 @@ struct StatusCollector {
     ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
     /// VIPs configured on interfaces.
     installed_rx: watch::Receiver<Arc<InstalledByInterface>>,
+    withheld_rx: watch::Receiver<WithheldVips>,
     /// The cached answer and its time.
     cache: Mutex<Option<(Time, String)>>,
     /// Metrics of single addresses.
@@ -234,12 +237,10 @@ impl StatusCollector {
         let is_concerned = unowned.values().any(|groups| !groups.is_empty())
             || ownership.values().any(|owned| !owned.groups.is_empty());
         let services = if is_concerned { self.request_service_report().await } else { None };
-        self.address_metrics.set(AddressOwnership::new(
-            &interfaces,
-            &ownership,
-            &unowned,
-            &services.unwrap_or_default().by_vip,
-        ));
+        let by_vip = services.unwrap_or_default().by_vip;
+        let mut addresses = AddressOwnership::new(&interfaces, &ownership, &unowned, &by_vip);
+        addresses.add_withheld(&self.withheld_rx.borrow());
+        self.address_metrics.set(addresses);
         *updated_at = Some(self.clock.now());
     }
 

@@ -105,7 +105,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     daemon
         .spawn("BGP events", run_event_reporter(node.clone(), context.recorder.clone(), events_rx));
     let advertisements_rx =
-        daemon.watch_plan_part(|plan, _| Arc::new(Advertisements::take_from(plan)));
+        daemon.watch_plan_part(|plan, _| Arc::new(Advertisements::of_plan(plan)));
     let inputs = SpeakerInputs {
         node: node.clone(),
         listens: config.is_some_and(|config| config.listen),
@@ -122,8 +122,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
 
 /// Reads the passwords of the peers of the ConfigMap, and reports their problems.
 fn follow_named_peers(context: &Context, daemon: &mut Daemon) {
-    let names_rx =
-        daemon.watch_plan_part(|plan, _| std::mem::take(&mut plan.named_peers.password_files));
+    let names_rx = daemon.watch_plan_part(|plan, _| plan.named_peers.password_files.clone());
     daemon.spawn("BGP passwords", passwords::follow_files(names_rx, context.events_tx.clone()));
     let node = context.config.planner.node.clone();
     let recorder = context.recorder.clone();
@@ -149,16 +148,19 @@ pub struct Advertisements {
 }
 
 impl Advertisements {
-    fn take_from(plan: &mut Plan) -> Self {
+    fn of_plan(plan: &Plan) -> Self {
         let mut named_routes = BTreeMap::new();
-        for (peer, session) in &mut plan.named_peers.sessions {
-            let routes = std::mem::take(&mut session.advertised.routes);
-            named_routes.insert(peer.clone(), Arc::new(routes));
+        for (peer, session) in &plan.named_peers.sessions {
+            named_routes.insert(peer.clone(), Arc::clone(&session.advertised.routes));
         }
         Self {
-            peers: plan.peers.drain(..).map(|peer| (peer.name.clone(), Arc::new(peer))).collect(),
+            peers: plan
+                .peers
+                .iter()
+                .map(|peer| (peer.name.clone(), Arc::new(peer.clone())))
+                .collect(),
             named_routes,
-            routes: Arc::new(std::mem::take(&mut plan.routes)),
+            routes: Arc::clone(&plan.routes),
             is_complete: plan.withdraw_stale_routes,
         }
     }

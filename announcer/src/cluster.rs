@@ -74,7 +74,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
             Event::Cluster(ClusterEvent::NodeWithoutEgressHeard(heard.has_member_without_egress))
         }),
     );
-    let labels_rx = daemon.watch_plan_part(|plan, _| std::mem::take(&mut plan.label_changes));
+    let labels_rx = daemon.watch_plan_part(|plan, _| plan.label_changes.clone());
     let labeler =
         run_node_labeler(client.clone(), context.recorder.clone(), config.node.clone(), labels_rx);
     daemon.spawn("Node labels", labeler);

@@ -226,13 +226,13 @@ impl Controller {
     }
 
     fn apply_due_plan(&mut self, daemon: &mut Daemon) {
-        for mut plan in self.planner.handle_timeout(self.clock.now()) {
+        for plan in self.planner.handle_timeout(self.clock.now()) {
             let state = self.planner.state();
             self.metrics.update(&state.common);
             send_if_changed(&self.not_ready_tx, not_ready_reason(&state.common, &plan));
             let interfaces = interface_inputs(&plan, state);
             // The election gets its part last: port rules have to be in place before a VIP is owned.
-            daemon.send_plan_to_sinks(&mut plan, state);
+            daemon.send_plan_to_sinks(&plan, state);
             send_if_changed(&self.interfaces_tx, Arc::new(interfaces));
             if let Some(vips) = &state.common.control_plane {
                 send_if_changed(

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, HashMap};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, Id, JoinSet};
 
-type PlanSink = Box<dyn FnMut(&mut Plan, &PlannerState)>;
+type PlanSink = Box<dyn FnMut(&Plan, &PlannerState)>;
 /// Adds what a feature knows to the status.
 pub(crate) type StatusPart = Box<dyn Fn(&mut Status) + Send + Sync>;
 
@@ -117,10 +117,10 @@ impl Daemon {
         selected_rx
     }
 
-    /// Returns a channel with the part that `select` takes from each plan; it wakes only for changes.
+    /// Returns a channel with the part that `select` reads from each plan; it wakes only for changes.
     pub(crate) fn watch_plan_part<T: Default + PartialEq + 'static>(
         &mut self,
-        select: impl Fn(&mut Plan, &PlannerState) -> T + 'static,
+        select: impl Fn(&Plan, &PlannerState) -> T + 'static,
     ) -> watch::Receiver<T> {
         let (part_tx, part_rx) = watch::channel(T::default());
         self.add_plan_sink(move |plan, state| send_if_changed(&part_tx, select(plan, state)));
@@ -128,7 +128,7 @@ impl Daemon {
     }
 
     /// Calls `sink` with each plan.
-    pub(crate) fn add_plan_sink(&mut self, sink: impl FnMut(&mut Plan, &PlannerState) + 'static) {
+    pub(crate) fn add_plan_sink(&mut self, sink: impl FnMut(&Plan, &PlannerState) + 'static) {
         self.plan_sinks.push(Box::new(sink));
     }
 
@@ -138,7 +138,7 @@ impl Daemon {
     }
 
     /// Gives each feature its part of `plan`, in the order of their registrations.
-    pub(crate) fn send_plan_to_sinks(&mut self, plan: &mut Plan, state: &PlannerState) {
+    pub(crate) fn send_plan_to_sinks(&mut self, plan: &Plan, state: &PlannerState) {
         self.plan_sinks.iter_mut().for_each(|sink| sink(plan, state));
     }
 
@@ -226,11 +226,11 @@ mod tests {
     #[test]
     fn part_of_the_plan_wakes_its_receiver_only_for_changes() {
         let (mut daemon, state) = (Daemon::default(), PlannerState::default());
-        let names_rx = daemon.watch_plan_part(|plan, _| std::mem::take(&mut plan.dns_names));
-        daemon.send_plan_to_sinks(&mut Plan { incomplete: true, ..Plan::default() }, &state);
+        let names_rx = daemon.watch_plan_part(|plan, _| plan.dns_names.clone());
+        daemon.send_plan_to_sinks(&Plan { incomplete: true, ..Plan::default() }, &state);
         assert!(!names_rx.has_changed().unwrap());
         daemon.send_plan_to_sinks(
-            &mut Plan {
+            &Plan {
                 dns_names: std::iter::once("a.example".to_owned()).collect(),
                 ..Plan::default()
             },

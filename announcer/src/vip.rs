@@ -78,8 +78,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<In
             .watch_plan_part(|plan, _| (!plan.incomplete).then(|| Arc::clone(&plan.traffic_rules))),
         // Before the routed VIPs, so that a kept address never looks like one of those.
         layer2_rx: daemon.watch_plan_part(|plan, _| layer2_plan(plan)),
-        routed_vips_rx: daemon
-            .watch_plan_part(|plan, _| Arc::new(std::mem::take(&mut plan.routed_vips))),
+        routed_vips_rx: daemon.watch_plan_part(|plan, _| Arc::clone(&plan.routed_vips)),
         forwarding: tables,
         shutdown_rx: daemon.stop_signal(TASK),
     };

@@ -85,8 +85,8 @@ spec:
           No node owns {{ $labels.address }} of {{ if $labels.service_name
           }}Service {{ $labels.service_namespace }}/{{ $labels.service_name }}{{ else }}the control plane{{ end }}
         description: >-
-          Clients cannot reach the address. Either another host answers for it, or the nodes do not hear each other. An
-          AddressConflict Event on the Service names such a host;
+          Clients cannot reach the address. Its pool may be gone or allow no node, another host may answer for it, or the nodes do
+          not hear each other. The Events of the Service name all but the last cause;
           "kubectl -n kube-system exec ds/kube-vip-ds -- /kube-vip status" shows what the nodes hear.
     - alert: KubeVipAddressFlapping
       expr: >-
@@ -132,6 +132,16 @@ spec:
         description: >-
           New Services of this pool will soon stay pending. Add addresses to its key in the ConfigMap kube-system/kubevip;
           "kube-vip-cloud-provider pools" shows who holds what.
+    - alert: KubeVipConfigKeyInvalid
+      expr: max by (key) (kube_vip_invalid_config_keys or kube_vip_cloud_provider_invalid_config_keys) == 1
+      for: 2m
+      labels:
+        severity: warning
+      annotations:
+        summary: The key {{ $labels.key }} of the ConfigMap with the pools is invalid
+        description: >-
+          An invalid pool gives no new addresses. Running nodes keep the last valid form of a pool or peer, and a node that starts
+          lacks it. "kube-vip-cloud-provider check" names the error.
     - alert: KubeVipServicesWaiting
       expr: sum by (reason) (kube_vip_cloud_provider_waiting) > 0
       for: 5m

@@ -188,6 +188,7 @@ impl World {
     /// Checks the pools at rest. Then it gives every Service a node again, as the other invariants expect.
     fn check_and_unblock_pools(&mut self) -> Result<(), String> {
         self.administrator.check(&self.observe())?;
+        self.check_dsr_shares()?;
         for pool in self.administrator.blocked_pools(&self.user) {
             self.edit_pools(self.administrator.unblock(pool));
             self.run_for(REST)?;
@@ -199,9 +200,36 @@ impl World {
         Ok(())
     }
 
+    /// Checks that an address with a gateway is passed only to nodes that route its answers there.
+    fn check_dsr_shares(&self) -> Result<(), String> {
+        let nodes = || self.nodes.iter().flatten();
+        for owner in nodes() {
+            for (vip, name) in owner.dsr_shares() {
+                let lacks_route = |node: &Node| node.name() == name && !node.routes_to_gateway(vip);
+                if owner.routes_to_gateway(vip) && nodes().any(lacks_route) {
+                    return Err(format!(
+                        "{} would pass {vip} to {name}, which lacks its gateway",
+                        owner.name()
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes all addresses out of their pools. They have to be announced as before, also by new processes.
+    fn renumber_pools_and_restart(&mut self) -> Result<(), String> {
+        self.unedited = Unedited::new(&self.user, &self.observe());
+        self.edit_pools_at_rest(PoolEdit::ToggleRenumbered)?;
+        self.edit(&Edit::Reconfigure(self.settings))?;
+        self.run_for(REST)?;
+        self.administrator.check(&self.observe())?;
+        self.check_dsr_shares()?;
+        invariants::check_cluster(&self.user, &self.observe())
+    }
+
     /// Makes one edit of pools or labels at rest, and checks that all other addresses stay on their nodes.
-    fn edit_pools_at_rest(&mut self) -> Result<(), String> {
-        let edit = PoolEdit::random(&mut self.rng);
+    fn edit_pools_at_rest(&mut self, edit: PoolEdit) -> Result<(), String> {
         let concerned = self.administrator.concerned_by(edit);
         let before = self.holders_except(&concerned);
         self.edit_pools(edit);
@@ -393,7 +421,8 @@ impl World {
         let seen = self.observe();
         self.unedited = Unedited::new(&self.user, &seen);
         if self.has_pools {
-            self.edit_pools_at_rest()?;
+            let edit = PoolEdit::random(&mut self.rng);
+            self.edit_pools_at_rest(edit)?;
         }
         let mut edits = Vec::new();
         for _ in 0..self.rng.between(1, 4) {
@@ -476,7 +505,11 @@ pub fn run(seed: u64, circumstances: Circumstances) -> Result<(), Violation> {
         world.run_for(REST)?;
         world.check_and_unblock_pools()?;
         invariants::check(&world.user, &world.observe())?;
-        (0..ROUNDS).try_for_each(|_| world.play_round())
+        (0..ROUNDS).try_for_each(|_| world.play_round())?;
+        if world.has_pools {
+            world.renumber_pools_and_restart()?;
+        }
+        Ok(())
     };
     play().map_err(|sentence: String| {
         let lines = world.story.iter().flatten().map(|line| format!("\n{line}"));

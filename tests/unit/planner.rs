@@ -68,6 +68,7 @@
 //! | `health: healthy` | health of this node for Services: `healthy`, `excluded` or `failing` |
 //! | `controlPlaneHealth: healthy` | health for the control plane: `healthy`, `slow`, `unresponsive` or `down` |
 //! | `unhealthyNodes: {n3: excluded}` | health of other nodes, where hellos do not reach all of them |
+//! | `withheldVips: [192.0.2.10]` | addresses that the pools keep out of all elections and routes |
 //! | `onlyNode: true` | the cluster has no other node |
 //! | `incomplete: true` | initial lists are missing |
 //! | `routesIncomplete: true` | health or ownership is not known yet, so routes may be missing |
@@ -96,7 +97,7 @@
 //! | `routedToGateway: {eth1: [203.0.113.96/28]}` | addresses whose return traffic goes to the gateway of their pool |
 //! | `problems: [no default route]` | problems of this node |
 //!
-//! Fields of a status: `ingress`, `ports` and `ipMode` of its entries, `shared` (addresses that another Service had first), `usedByNodes`, `node`, `epoch`, `portMappings` and `resourceVersion`; `null` is
+//! Fields of a status: `ingress`, `ports` and `ipMode` of its entries, `shared` (addresses that another Service had first), `usedByNodes`, `pool` (its record), `node`, `epoch`, `portMappings` and `resourceVersion`; `null` is
 //! a field that stays as it is. Fields of a peer: `port`, `localAS`, `peerAS`, `routerID`, `password`, `source`,
 //! `families`, `nextHops`, `holdSeconds`, `keepaliveSeconds`, `maxHops`, `bfd`, `role`, `gracefulNotification` and
 //! `attributes`. Fields of a warning: `reason`, `uid` and `mentions`, a part of its text; several reasons are separated by spaces.

@@ -286,6 +286,9 @@ impl Translator {
         let answers = &address.answers;
         if facts.host.interface(&answers.interface).is_some_and(|interface| !interface.carrier) {
             Problem::LinkDown(vip, node, answers.interface.clone())
+        } else if !address.has_owner {
+            // No answer can arrive, and the network is not to blame.
+            Problem::NoOwner(vip, node)
         } else if answers.holders.contains_key(&node) {
             Problem::NoAnswers(vip, node, short_list(pods.iter().map(|pod| &pod.name)))
         } else if has_free_block(answers) {

@@ -14,6 +14,7 @@ pub mod host_network;
 pub mod interface;
 pub mod interface_input;
 pub mod interface_resolver;
+mod kept_addresses;
 pub mod lifetime;
 pub mod links;
 pub mod needs;

@@ -33,10 +33,12 @@ mod traffic_rules;
 pub mod unannounced;
 mod vips_of_nodes;
 pub mod warning_schedule;
+pub mod withheld;
 pub mod write_causes;
 
 use crate::bgp::named_peers::NamedPeers;
 use crate::bgp::peers::keep_running_sessions;
+use crate::bgp::pool_rules::unusable_peer_error;
 use crate::bgp::routes::Routes;
 use crate::dhcp::plan::DhcpPlan;
 use crate::dns::WantedNames;
@@ -70,6 +72,7 @@ use crate::planner::service_plan::ServicePlan;
 use crate::planner::state::{Event, PlannerState};
 use crate::planner::status_limiter::{RemovalLimiter, RewriteLimiter, StatusLimiter};
 use crate::planner::vips_of_nodes::AwaitedNodes;
+use crate::planner::withheld::WithheldVips;
 use crate::pool_networks::plan::NetworkPlan;
 use crate::port_mapping::plan::PlannedMappings;
 use crate::restart_check::planning::RestartChecks;
@@ -287,7 +290,7 @@ impl StateMachine for Planner {
     }
 }
 
-/// Desired state of this node.
+/// Desired state of this node. Features only read it; its large parts are shared with them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact by itself")]
 pub struct Plan {
@@ -326,7 +329,7 @@ pub struct Plan {
     pub named_peers: NamedPeers,
     /// Routes for all other peers, which add their own attributes ([`PeerOptions::attributes`](crate::model::bgp_peer::PeerOptions)). Incomplete while initial
     /// lists are missing. Kept during shutdown: packets are served until the sessions are closed.
-    pub routes: Routes,
+    pub routes: Arc<Routes>,
     /// Service routes to withdraw because healthier nodes serve the same Services. They are first advertised with
     /// GRACEFUL_SHUTDOWN, then missing in `routes`.
     pub draining_routes: BTreeSet<IpNet>,
@@ -336,7 +339,7 @@ pub struct Plan {
     pub sole_vips: BTreeSet<Vip>,
     /// VIPs to configure on an interface without announcing them there, because they are reached by routes, or until
     /// their port mappings are removed.
-    pub routed_vips: BTreeSet<InterfaceVip>,
+    pub routed_vips: Arc<BTreeSet<InterfaceVip>>,
     /// Those of them that only wait for the removal of their port mappings.
     pub kept_vips: BTreeSet<InterfaceVip>,
     /// DNS names of Services to resolve.
@@ -365,6 +368,8 @@ pub struct Plan {
     pub label_changes: LabelChanges,
     /// Problems of Services to report as Events.
     pub warnings: Arc<Warnings>,
+    /// The first addresses that the pools keep out of all elections and routes.
+    pub withheld_vips: WithheldVips,
     /// Problems of this node.
     pub node_errors: BTreeSet<NodeError>,
 }
@@ -471,6 +476,10 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
         }
         plan.probes = service_plan.probes.clone();
         plan.warnings = Arc::clone(&service_plan.warnings);
+        plan.withheld_vips = withheld::first_vips(&service_plan.withheld);
+        plan.node_errors.extend(withheld::node_error(&service_plan.withheld));
+        let vips = || service_plan.vips().map(|(vip, _)| vip);
+        plan.node_errors.extend(unusable_peer_error(vips, state, config));
     }
     control_plane::add_vip_groups(&mut vip_groups, features, state, config);
     plan.label_changes.extend(node_labels::control_plane_label(&vip_groups, state, config));

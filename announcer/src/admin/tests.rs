@@ -264,6 +264,7 @@ fn collector(
         )])))
         .1,
         installed_rx: watch::channel(Arc::new(installed())).1,
+        withheld_rx: watch::channel(BTreeMap::new()).1,
         cache: tokio::sync::Mutex::default(),
         address_metrics: AddressMetrics::register(&mut Registry::default()),
         addresses_updated_at: tokio::sync::Mutex::default(),

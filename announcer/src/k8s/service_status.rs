@@ -37,7 +37,12 @@ impl VersionedPatch for StatusPatch {
         if let Some(conditions) = &self.0.conditions {
             fields.insert(
                 "conditions",
-                (&conditions.shared, &conditions.dns_group, &conditions.used_by_nodes),
+                (
+                    &conditions.shared,
+                    &conditions.dns_group,
+                    &conditions.used_by_nodes,
+                    &conditions.pool,
+                ),
             );
         }
         // With the epoch, a node that gets an address back does not repeat its earlier write.

@@ -69,9 +69,14 @@ impl IpamState {
 }
 
 fn needs_mark(service: &Service, vip: Vip, pools: &Pools) -> bool {
-    if let Some(Ok(pool)) = pools.named_covering(vip) {
+    let is_recorded = service.recorded_vips().any(|recorded| recorded == vip);
+    let deciding_pool = match pools.keeping_pool(service) {
+        Some(name) if is_recorded => pools.named(name),
+        _ => pools.named_covering(vip),
+    };
+    if let Some(Ok(pool)) = deciding_pool {
         return pool.announcement.is_some();
     }
     // A typo or a deleted ConfigMap must not hand the address to the default settings.
-    service.marked_vips().any(|marked| marked == vip) && !pools.leaves_to_defaults(vip)
+    service.marked_vips().any(|marked| marked == vip) && !pools.leaves_to_defaults_for(service, vip)
 }

@@ -12,7 +12,7 @@ use crate::labels::Labels;
 use crate::lost_nodes::{EndpointPort, LostNodeOptions};
 use crate::metal::Location;
 use crate::port_mapping::PortMappingOptions;
-use crate::status_conditions::StatusConditions;
+use crate::status_conditions::{PoolRecord, StatusConditions};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -299,6 +299,19 @@ impl Service {
             Some(conditions) => &conditions.used_by_nodes,
             None => &[],
         }
+    }
+
+    /// Returns the pool that its status names.
+    #[must_use]
+    pub fn pool_record(&self) -> Option<&PoolRecord> {
+        self.conditions.as_ref()?.pool.as_ref()
+    }
+
+    /// Returns the addresses of [`Self::pool_record`] that are still in its status. 0.4.0 changes the
+    /// addresses and leaves the record.
+    pub fn recorded_vips(&self) -> impl Iterator<Item = Vip> {
+        let vips = self.pool_record().into_iter().flat_map(|record| &record.vips);
+        vips.copied().filter(|vip| self.has_in_status(*vip))
     }
 
     /// Returns whether its status says that it has `vip`, and had it before any other Service.

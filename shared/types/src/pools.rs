@@ -11,6 +11,7 @@
 
 mod announcement;
 mod fields;
+mod kept_addresses;
 mod named;
 mod peer;
 

@@ -1,6 +1,6 @@
 //! The conditions in the status of a Service. They say who had an address or the group of a DNS name
-//! first, and which Nodes have taken its address for their own. All nodes have to agree on that,
-//! also after a restart. They are not annotations, because users can edit those.
+//! first, which Nodes have taken its address for their own, and which pool announces it. All nodes
+//! have to agree on that, also after a restart. They are not annotations, because users can edit those.
 
 use crate::address::Vip;
 use serde::{Deserialize, Serialize};
@@ -12,6 +12,33 @@ pub const SHARED_ADDRESS: &str = "kube-vip.io/SharedAddress";
 pub const DNS_GROUP: &str = "kube-vip.io/DNSGroup";
 /// Its message ends with `: ` and pairs `NODE=ADDRESS`, separated by commas.
 pub const USED_AS_NODE_ADDRESS: &str = "kube-vip.io/UsedAsNodeAddress";
+/// Its message ends with `: `, the name of a pool, `=`, and addresses separated by commas.
+pub const POOL: &str = "kube-vip.io/Pool";
+
+/// The pool by whose fields addresses of a Service were last announced.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct PoolRecord {
+    /// Its key without `pool-`.
+    pub pool: String,
+    /// The addresses; at least one.
+    pub vips: Vec<Vip>,
+}
+
+impl PoolRecord {
+    /// Creates a record, unless there are no `vips`.
+    #[must_use]
+    pub fn new(pool: &str, vips: Vec<Vip>) -> Option<Self> {
+        if vips.is_empty() {
+            return None;
+        }
+        Some(Self { pool: pool.to_owned(), vips })
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let (pool, list) = text.split_once('=')?;
+        Self::new(pool, list.split(',').flat_map(str::parse).collect())
+    }
+}
 
 /// `status.conditions` of a Service.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -23,6 +50,9 @@ pub struct StatusConditions {
     /// Names of Nodes that have reported one of its addresses as their own, although it was only a VIP there.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub used_by_nodes: Vec<(String, Vip)>,
+    /// Its pool, if that says where or how it is announced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pool: Option<PoolRecord>,
     /// Conditions of other programs, kept because a patch replaces the whole list.
     pub others: Vec<Value>,
 }
@@ -42,7 +72,8 @@ impl StatusConditions {
         let dns_group = take(DNS_GROUP);
         let pairs = take(USED_AS_NODE_ADDRESS).unwrap_or_default();
         let used_by_nodes = pairs.split(',').filter_map(parse_node_and_address).collect();
-        let conditions = Self { shared, dns_group, used_by_nodes, others };
+        let pool = take(POOL).and_then(|text| PoolRecord::parse(&text));
+        let conditions = Self { shared, dns_group, used_by_nodes, pool, others };
         (conditions != Self::default()).then_some(conditions)
     }
 
@@ -68,7 +99,17 @@ impl StatusConditions {
                 format!("{text}: {}", pairs.join(",")),
             )
         });
-        self.others.iter().cloned().chain(shared).chain(dns_group).chain(used_by_nodes).collect()
+        let pool = self.pool.as_ref().map(|record| {
+            let text = "this pool says where or how the addresses are announced";
+            let list: Vec<String> = record.vips.iter().map(ToString::to_string).collect();
+            condition(
+                POOL,
+                "AnnouncedByPool",
+                format!("{text}: {}={}", record.pool, list.join(",")),
+            )
+        });
+        let ours = [shared, dns_group, used_by_nodes, pool].into_iter().flatten();
+        self.others.iter().cloned().chain(ours).collect()
     }
 }
 
@@ -83,8 +124,10 @@ mod tests {
 
     #[test]
     fn conditions_survive_a_round_trip_beside_foreign_ones() {
-        let shared = ["192.0.2.1", "2001:db8::1"].map(|text| text.parse().unwrap()).into();
+        let shared: Vec<Vip> =
+            ["192.0.2.1", "2001:db8::1"].map(|text| text.parse().unwrap()).into();
         let conditions = StatusConditions {
+            pool: PoolRecord::new("lan-2.a", shared.clone()),
             shared,
             dns_group: Some("a.example".to_owned()),
             used_by_nodes: ["n1=192.0.2.1", "n2.example=2001:db8::1"]

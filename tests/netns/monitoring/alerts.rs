@@ -17,6 +17,7 @@ kube_vip_bgp_prefixes_unadvertisable{peer="192.0.2.1:179"} 0
 kube_vip_cloud_failing 0
 kube_vip_cloud_addresses_unassigned 0
 kube_vip_config_file_faulty 0
+kube_vip_invalid_config_keys{key="peer-tor"} 0
 kube_vip_balancer_accepting{listener="80/tcp",name="web"} 1
 kube_vip_balancer_backend_up{backend="192.0.2.2:80",listener="80/tcp"} 1
 kube_vip_balancer_open_connections{backend="192.0.2.2:80",listener="80/tcp"} 3
@@ -38,16 +39,19 @@ kube_vip_raft_term 0
 const LEADER: &str = "
 kube_vip_cloud_provider_leader 1
 kube_vip_cloud_provider_reservations_unused 0
+kube_vip_cloud_provider_invalid_config_keys{key=\"range-global\"} 0
 ";
 const STANDBY: &str = "kube_vip_cloud_provider_leader 0";
 
 /// A gauge, its value at a fault, the alert, and the minutes that it waits.
-const FAULTS: [(&str, &str, &str, usize); 11] = [
+const FAULTS: [(&str, &str, &str, usize); 13] = [
     ("announced_addresses", "1", "AddressNotAnnounced", 2),
     ("bgp_prefixes_unadvertisable", "1", "BgpPrefixesNotAdvertised", 10),
     ("cloud_failing", "1", "CloudFailing", 5),
     ("cloud_addresses_unassigned", "1", "CloudAddressUnassigned", 5),
     ("config_file_faulty", "1", "ConfigFileFaulty", 5),
+    ("invalid_config_keys", "1", "ConfigKeyInvalid", 2),
+    ("cloud_provider_invalid_config_keys", "1", "ConfigKeyInvalid", 2),
     ("balancer_accepting", "0", "BalancerNotAccepting", 1),
     ("balancer_backend_up", "0", "BalancerBackendDown", 5),
     ("raft_has_leader", "0", "RaftWithoutLeader", 2),

@@ -156,6 +156,7 @@ impl Node {
     ) -> Self {
         let mut config =
             Config { port_mapping: settings.maps_ports, ..Config::new(node_name(index)) };
+        config.dsr = true;
         config.dhcp.node_mac = settings.uses_node_mac;
         if settings.elects_per_service {
             config.ownership_mode = OwnershipMode::PerService;
@@ -191,6 +192,23 @@ impl Node {
         let kept = self.plan.routed_vips.iter().map(|kept| (&kept.interface, kept.vip));
         let announced = self.announced.iter().map(|(interface, vip)| (interface, *vip));
         announced.chain(kept).map(|(interface, vip)| (network_of(&interface.0), vip))
+    }
+
+    /// Returns whether it sends the answers from `vip` to the gateway of a pool.
+    pub(super) fn routes_to_gateway(&self, vip: Vip) -> bool {
+        let mut prefixes = self.plan.networks.gateways.values().flatten();
+        prefixes.any(|prefix| prefix.contains(&vip.ip()))
+    }
+
+    /// Returns the addresses with direct server return, each with a node that may get a share.
+    pub(super) fn dsr_shares(&self) -> Vec<(Vip, &str)> {
+        let mut shares = Vec::new();
+        for service in self.plan.dsr.values() {
+            for vip in &service.vips {
+                shares.extend(service.endpoints.keys().map(|node| (*vip, node.0.as_str())));
+            }
+        }
+        shares
     }
 
     pub(super) fn lease_interfaces(&self) -> impl Iterator<Item = MacAddress> {

@@ -24,6 +24,7 @@ pub(super) struct PoolFields {
     nodes: Option<&'static str>,
     preferred_nodes: Option<&'static str>,
     interface: Option<&'static str>,
+    has_gateway: bool,
 }
 
 impl PoolFields {
@@ -34,12 +35,16 @@ impl PoolFields {
             nodes: one_of(rng, &[None, edge, fast]),
             preferred_nodes: one_of(rng, &[None, None, edge, fast]),
             interface: one_of(rng, &[None, None, Some("eth0"), Some("auto")]),
+            has_gateway: rng.one_in(3),
         }
     }
 
-    fn to_yaml(self, pool: usize) -> String {
-        let [first, second] = addresses_of(pool);
+    fn to_yaml(self, addresses: [IpAddr; 2]) -> String {
+        let [first, second] = addresses;
         let mut lines = vec![format!("addresses: {first}/32, {second}/32")];
+        if self.has_gateway && self.announce != Some("none") {
+            lines.push(format!("gateway: {}/24", address(0, Family::V4, 1)));
+        }
         lines.extend(self.announce.map(|mode| format!("announce: {mode}")));
         lines.extend(self.nodes.map(|label| format!("nodes: [{label}=true]")));
         lines.extend(self.preferred_nodes.map(|label| format!("preferred-nodes: [{label}=true]")));
@@ -55,6 +60,8 @@ pub(super) enum PoolEdit {
     Remove(usize),
     /// The Node gets the label, or loses it.
     ToggleLabel(usize, &'static str),
+    /// All pools get addresses that no Service has, or their own again.
+    ToggleRenumbered,
 }
 
 impl PoolEdit {
@@ -87,6 +94,7 @@ pub(super) fn addresses_of(pool: usize) -> [IpAddr; 2] {
 pub(super) struct Administrator {
     pools: BTreeMap<usize, PoolFields>,
     labels: [BTreeSet<&'static str>; NODES],
+    is_renumbered: bool,
 }
 
 impl Administrator {
@@ -107,6 +115,10 @@ impl Administrator {
                 }
                 self.node(node)
             }
+            PoolEdit::ToggleRenumbered => {
+                self.is_renumbered = !self.is_renumbered;
+                self.config_map()
+            }
         }
     }
 
@@ -118,7 +130,11 @@ impl Administrator {
     fn config_map(&self) -> ClusterEvent {
         let mut data = BTreeMap::new();
         for (pool, fields) in &self.pools {
-            data.insert(format!("pool-p{pool}"), fields.to_yaml(*pool));
+            let mut addresses = addresses_of(*pool);
+            if self.is_renumbered {
+                addresses = ADDRESSES[*pool].map(|number| address(0, Family::V4, number + 20));
+            }
+            data.insert(format!("pool-p{pool}"), fields.to_yaml(addresses));
         }
         ClusterEvent::PoolsChanged(Some(data))
     }
@@ -132,6 +148,7 @@ impl Administrator {
     pub(super) fn concerned_by(&self, edit: PoolEdit) -> Vec<IpAddr> {
         match edit {
             PoolEdit::Set(pool, _) | PoolEdit::Remove(pool) => addresses_of(pool).to_vec(),
+            PoolEdit::ToggleRenumbered => Vec::new(),
             // The model of the election moves nothing to a preferred node.
             PoolEdit::ToggleLabel(_, label) => {
                 let selecting = self.pools.iter().filter(|(_, fields)| fields.nodes == Some(label));
@@ -176,8 +193,19 @@ impl Administrator {
         PoolEdit::Set(pool, PoolFields { announce: None, nodes: None, ..self.pools[&pool] })
     }
 
-    /// Checks that only the candidates of a pool have its addresses.
+    /// Checks that only the candidates of a pool have its addresses, and that no Service names a node
+    /// without its address.
     pub(super) fn check(&self, seen: &Observation) -> Result<(), String> {
+        for (name, observed) in &seen.services {
+            let Some(named) = &observed.service.options.vip_host else { continue };
+            let mut holders = seen.addresses.iter();
+            if !holders.any(|(vip, node, _)| node == named && observed.service.has_in_status(*vip))
+            {
+                return Err(format!(
+                    "Service {name} names {named}, which has none of its addresses"
+                ));
+            }
+        }
         for (pool, fields) in &self.pools {
             let candidates = self.candidates(*fields);
             for (vip, node, _) in &seen.addresses {

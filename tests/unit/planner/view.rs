@@ -59,6 +59,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         status_updates: statuses,
         label_changes: labels,
         warnings: service_warnings,
+        withheld_vips,
         node_errors,
     } = plan;
     let main_groups = candidate_for.iter().map(|(role, name)| {
@@ -107,6 +108,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
     view.insert("poolGateways".to_owned(), by_text(pool_gateways, |ips| json!(texts(ips))));
     view.extend(peers_of_config_map(named_peers));
     view.extend(vlans_and_gateways(networks));
+    view.insert("withheldVips".to_owned(), json!(texts(withheld_vips.keys())));
     view.insert("soleVips".to_owned(), json!(texts(sole_vips)));
     view
 }
@@ -287,6 +289,10 @@ fn status(write: &StatusUpdate) -> Value {
         "usedByNodes": conditions.as_ref().map(|conditions| {
             Vec::from_iter(conditions.used_by_nodes.iter().map(|(node, vip)| format!("{node}={vip}")))
         }),
+        "pool": conditions.as_ref().map(|conditions| match &conditions.pool {
+            Some(record) => format!("{}={}", record.pool, texts(&record.vips).join(",")),
+            None => String::new(),
+        }),
         "dhcp": dhcp,
         "node": host.as_ref().map(|host| &host.node.0),
         "epoch": host.as_ref().map(|host| host.epoch.0),
@@ -316,6 +322,7 @@ fn problem(error: &NodeError) -> String {
         NodeError::PoolInterfaceMissing { pool, .. } => format!("no interface for pool {pool}"),
         NodeError::RequestedInterfaceUnusable(cause) => format!("requested {}", problem(cause)),
         NodeError::TenantPoolsMissing(key) => format!("no ConfigMap {key}"),
+        NodeError::AddressesWithheld(remedy) => format!("addresses withheld: {remedy}"),
         NodeError::InterfaceWithoutMac(link) => format!("interface {link} is not Ethernet"),
         NodeError::InterfaceDown(link) => format!("interface {link} is down"),
         NodeError::LabelTooLong(service) => format!("label for Service {service} is too long"),

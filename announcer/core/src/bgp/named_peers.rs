@@ -38,7 +38,7 @@ pub struct NamedPeers {
 impl NamedPeers {
     /// Returns the routes for `peer`; `None` if it is a peer of the settings.
     pub(super) fn routes_of(&self, peer: &PeerName) -> Option<&Routes> {
-        self.sessions.get(peer).map(|session| &session.advertised.routes)
+        self.sessions.get(peer).map(|session| session.advertised.routes.as_ref())
     }
 }
 

@@ -6,7 +6,7 @@ use crate::model::candidates::selects_this_node;
 use crate::model::config::Config;
 use crate::model::eligible_service::{Contribution, EligibleService};
 use crate::model::pools::AnnouncedPool;
-use crate::model::problems::ServiceWarning;
+use crate::model::problems::{NodeError, ServiceWarning};
 use crate::model::state::State;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,6 +76,40 @@ pub(super) fn needed_peers(state: &State, config: &Config) -> BTreeMap<String, B
         }
     }
     by_pool
+}
+
+/// Returns why this node is not ready if an invalid peer should get the route to one of `vips`.
+pub(crate) fn unusable_peer_error<I: Iterator<Item = Vip>>(
+    vips: impl Fn() -> I,
+    state: &State,
+    config: &Config,
+) -> Option<NodeError> {
+    let pools = &state.cluster.pools;
+    for (name, error, was_invalid_at_start) in pools.unusable_peers() {
+        for pool in pools.announced() {
+            let recipients = recipients(Some(&pool.announcement), config);
+            let is_recipient = |peer: &str| recipients.iter().any(|some| some.includes(peer));
+            let is_selected =
+                selects_this_node(&pool.announcement.nodes, state, config) != Some(false);
+            if !Announcement::resolve(config, Some(pool), false).bgp
+                || !is_recipient(name)
+                || !is_selected
+            {
+                continue;
+            }
+            // A further peer that was added with an error takes nothing away. If all nodes were unready
+            // for it, the next rollout would replace them all at once.
+            let has_other_peer = recipients.contains(&Recipients::Settings)
+                || pools.peers().any(|peer| is_recipient(&peer.name));
+            if !was_invalid_at_start && has_other_peer {
+                continue;
+            }
+            if vips().any(|vip| pools.of(vip).is_some_and(|own| own.name == pool.name)) {
+                return Some(NodeError::AddressesWithheld(format!("correct {error}")));
+            }
+        }
+    }
+    None
 }
 
 /// Returns the attributes of a route. What the pool sets replaces what the Service has `requested`, because tenants write that.

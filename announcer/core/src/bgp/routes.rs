@@ -154,7 +154,8 @@ impl ServiceRoutes {
         for session in peers.sessions.values_mut() {
             for (recipients, table) in &self.tables {
                 if recipients.includes(&session.name) {
-                    session.advertised.routes.append(&mut table.advertised.routes.clone());
+                    let mut routes = Routes::clone(&table.advertised.routes);
+                    Arc::make_mut(&mut session.advertised.routes).append(&mut routes);
                     session.advertised.draining.extend(&table.advertised.draining);
                 }
             }
@@ -266,7 +267,7 @@ pub(crate) fn contribution(eligible: &EligibleService<'_>) -> Contribution {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AdvertisedRoutes {
     /// The routes.
-    pub routes: Routes,
+    pub routes: Arc<Routes>,
     /// Those that are about to be withdrawn.
     pub(crate) draining: BTreeSet<IpNet>,
 }
@@ -282,7 +283,7 @@ impl AdvertisedRoutes {
         let mut inside = by_namespace.into_values();
         self.draining.remove(&prefix);
         let Some(mut route) = inside.next() else {
-            self.routes.remove(&prefix);
+            Arc::make_mut(&mut self.routes).remove(&prefix);
             return;
         };
         inside.for_each(|other| route.merge_other_namespace(&other));
@@ -295,7 +296,8 @@ impl AdvertisedRoutes {
         // Most routes have equal attributes: neighbors share them.
         let neighbor = self.routes.range(..prefix).next_back().map(|(_, known)| known);
         let shared = neighbor.filter(|known| ***known == attributes).cloned();
-        self.routes.insert(prefix, shared.unwrap_or_else(|| Arc::new(attributes)));
+        Arc::make_mut(&mut self.routes)
+            .insert(prefix, shared.unwrap_or_else(|| Arc::new(attributes)));
     }
 }
 

@@ -100,7 +100,7 @@ impl OutsideCloud {
     #[must_use]
     pub fn new(pools: &KnownPools) -> Self {
         let with_mode = pools.announced().filter(|pool| pool.announcement.announce.is_some());
-        Self { prefixes: with_mode.flat_map(|pool| &pool.prefixes).copied().collect() }
+        Self { prefixes: with_mode.flat_map(|pool| pools.prefixes_of(pool)).collect() }
     }
 
     /// Returns the other `claims`, which the API has to move.

@@ -82,6 +82,7 @@ fn node_error_finding(error: &NodeError) -> Finding {
     let remedy = match error {
         NodeError::RequestedInterfaceUnusable(cause) => node_error_finding(cause).remedy,
         NodeError::TenantPoolsMissing(_) => "give each namespace a pool".to_owned(),
+        NodeError::AddressesWithheld(remedy) => remedy.clone(),
         NodeError::InterfaceDown(name) => {
             format!(
                 "ip link set {name} up; check the cable, the switch port, and the members of a bridge or bond"

@@ -9,11 +9,14 @@ use crate::model::eligible_service::{Contribution, EligibleService};
 use crate::model::problems::ServiceWarning;
 use crate::model::state::State;
 use crate::model::traffic_rules::TrafficRules;
+use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use types::address::Family;
 use types::annotations::{DSR, FLUSH_CONNTRACK};
 use types::kubernetes::{DsrRequest, NodeName, Protocol, ServiceKey, TrafficPolicy};
+use types::text::short_list;
 
 /// `reason` of all Events about this feature.
 const EVENT_REASON: &str = "DSRUnavailable";
@@ -39,18 +42,20 @@ fn unmet_requirement_of(announcement: &Announcement, config: &Config) -> Option<
 }
 
 /// Replaces what is `planned` for `services` by the plan for those of them that are `announced`, and have these traffic `rules`.
+/// This node has failed to route the answers from the addresses in `unrouted` to their gateway.
 pub(crate) fn replace_services(
     planned: &mut Arc<DsrServices>,
     services: &BTreeSet<ServiceKey>,
     announced: &[EligibleService<'_>],
     rules: &TrafficRules,
+    unrouted: &[IpNet],
     state: &State,
     config: &Config,
 ) {
     let plan = |eligible: &EligibleService<'_>| {
         Some((
             eligible.service.key.clone(),
-            Arc::new(plan_service(eligible, rules, state, config)?),
+            Arc::new(plan_service(eligible, rules, unrouted, state, config)?),
         ))
     };
     let new: DsrServices = announced.iter().filter_map(plan).collect();
@@ -64,6 +69,7 @@ pub(crate) fn replace_services(
 fn plan_service(
     eligible: &EligibleService<'_>,
     rules: &TrafficRules,
+    unrouted: &[IpNet],
     state: &State,
     config: &Config,
 ) -> Option<DsrService> {
@@ -85,6 +91,14 @@ fn plan_service(
     let is_local = service.traffic_policy == TrafficPolicy::Local;
     let port = service.options.dsr.health_check_port.filter(|_| is_local);
     let recorded_owner = service.options.vip_host.clone().map(NodeName);
+    let mut endpoints = state.cluster.ready_endpoints(&service.key);
+    if let Some(with_gateway) = nodes_with_gateway(eligible) {
+        endpoints.retain(|node, _| with_gateway.contains(node));
+    }
+    // No other node knows of this failure. They pass nothing to a node that makes no offer.
+    if vips.iter().any(|vip| unrouted.iter().any(|prefix| prefix.contains(&vip.ip()))) {
+        endpoints.remove(&config.node);
+    }
     (!vips.is_empty()).then(|| DsrService {
         uid: service.uid.clone(),
         created: service.created,
@@ -93,12 +107,40 @@ fn plan_service(
         ports: ports.copied().collect(),
         has_affinity: service.options.dsr.has_affinity,
         health_checks: listeners.filter_map(|ip| Some(SocketAddr::new(ip, port?))).collect(),
-        endpoints: state.cluster.ready_endpoints(&service.key),
+        endpoints,
         owner: match state.ownership.owned_group(interface, *group) {
             Some(_) => Some(config.node.clone()),
             None => recorded_owner.filter(|node| *node != config.node),
         },
     })
+}
+
+/// Returns the nodes that route the answers of a Service to the gateway of its pool; `None` if it needs
+/// no gateway, or all nodes do. The others would answer by their default route, where a firewall drops
+/// that source address. The probes stay on the segment, and do not notice.
+fn nodes_with_gateway<'a>(eligible: &'a EligibleService<'_>) -> Option<&'a BTreeSet<NodeName>> {
+    let gateways = &eligible.announcement().pool.as_ref()?.announcement.gateways;
+    let has_gateway = |family| gateways.iter().any(|gateway| Family::of(gateway.addr()) == family);
+    if !eligible.vips().any(|vip| has_gateway(vip.family())) {
+        return None;
+    }
+    eligible.candidates.as_ref()?.selected_by_pool()
+}
+
+/// Names the nodes that have ready pods of a Service, and lack its gateway.
+fn without_gateway_message(eligible: &EligibleService<'_>, state: &State) -> Option<String> {
+    let with_gateway = nodes_with_gateway(eligible)?;
+    let pool = &eligible.announcement().pool.as_ref()?.name;
+    let mut nodes = state.cluster.ready_endpoints(&eligible.service.key);
+    nodes.retain(|node, _| !with_gateway.contains(node));
+    if nodes.is_empty() || state.cluster.awaits_node_labels() {
+        return None;
+    }
+    Some(format!(
+        "no DSR traffic for {}: only the nodes that the pool {pool} selects send answers to its gateway; \
+         add them to the pool's \"nodes\", or run the pods on its nodes",
+        short_list(nodes.keys())
+    ))
 }
 
 /// Replaces the `known` problems that this node has to report.
@@ -113,6 +155,7 @@ pub(crate) fn contribution(
     eligible: &EligibleService<'_>,
     problems: &Problems,
     rules: &TrafficRules,
+    state: &State,
     config: &Config,
 ) -> Contribution {
     let service = eligible.service;
@@ -126,10 +169,14 @@ pub(crate) fn contribution(
         None => is_flushed().then(|| format!("a Service with its address has {FLUSH_CONNTRACK}")),
     };
     let warning = |message| ServiceWarning::OfFeature { reason: EVENT_REASON, message };
-    let refusal = refusal.map(|reason| format!("no direct server return: {reason}"));
+    let message = match refusal {
+        Some(reason) => Some(format!("no direct server return: {reason}")),
+        None if service.wants_dsr(config.dsr) => without_gateway_message(eligible, state),
+        None => None,
+    };
     let problems = problems.get(&service.key).into_iter().flatten();
     Contribution {
-        request_warnings: refusal.into_iter().map(warning).collect(),
+        request_warnings: message.into_iter().map(warning).collect(),
         local_warnings: problems.map(ToString::to_string).map(warning).collect(),
         ..Contribution::default()
     }

@@ -66,6 +66,8 @@ pub struct EgressService {
 pub struct EgressAddress {
     /// Who gets its answers.
     pub answers: Arc<AnswerPlan>,
+    /// This node is its owner, or its Services name another one.
+    pub has_owner: bool,
     /// The addresses of its pods on each node.
     pub pods: BTreeMap<NodeName, BTreeSet<IpAddr>>,
     /// The ports of this node.

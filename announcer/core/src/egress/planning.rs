@@ -218,6 +218,7 @@ fn plan_address(
     if is_owner && pods.keys().all(|other| other == node) {
         return Some(EgressAddress {
             answers: Arc::new(answers),
+            has_owner: true,
             pods,
             own_ports: Some(Ports::All),
             next_holders: Holders::new(),
@@ -242,6 +243,8 @@ fn plan_address(
     let own_ports = own_range(&answers, node);
     Some(EgressAddress {
         answers: Arc::new(answers),
+        has_owner: owned.is_some()
+            || users.iter().any(|user| user.service.options.vip_host.is_some()),
         pods,
         own_ports,
         next_holders,

@@ -40,6 +40,11 @@ pub enum Problem {
         "no egress from {0} for {2} on {1}: answers do not reach that node; let all nodes send with the source addresses of the Service and of servers (port security, IP source guard), or run the pods on one node"
     )]
     NoAnswers(Vip, NodeName, String),
+    /// The Service names no node that announces the address.
+    #[error(
+        "no egress from {0} on {1}: no node is known to announce that address; see the other Events of the Service, and check that kube-vip can update it"
+    )]
+    NoOwner(Vip, NodeName),
     /// The interface of the address has no carrier on this node.
     #[error("no egress from {0} on {1}: the link of {2} is down; check its cable and switch port")]
     LinkDown(Vip, NodeName, InterfaceName),
@@ -121,6 +126,7 @@ impl Problem {
             self,
             Self::PodsForbidden
                 | Self::NoAnswers(..)
+                | Self::NoOwner(..)
                 | Self::LinkDown(..)
                 | Self::NoFreePorts(..)
                 | Self::PortsNotRecorded(..)

@@ -47,6 +47,7 @@ fn facts(request: EgressRequest) -> Facts {
         service_ports: Arc::default(),
     };
     let address = EgressAddress {
+        has_owner: true,
         answers: Arc::new(answers),
         pods: [(node(), service.local.clone())].into(),
         own_ports: Some(Ports::Range(BLOCK.ports())),
@@ -264,6 +265,9 @@ fn node_without_ports_names_one_cause() {
     let mut facts = facts(EgressRequest::default());
     facts.answers.confirmed.clear();
     assert_eq!(lasting_problems(&facts), [Problem::NoAnswers(vip(), node(), "mail".to_owned())]);
+    address(&mut facts).has_owner = false;
+    assert_eq!(lasting_problems(&facts), [Problem::NoOwner(vip(), node())]);
+    address(&mut facts).has_owner = true;
     Arc::make_mut(&mut address(&mut facts).answers).holders.clear();
     assert_eq!(lasting_problems(&facts), [Problem::PortsNotRecorded(vip(), node())]);
     let answers = Arc::make_mut(&mut address(&mut facts).answers);

@@ -72,6 +72,16 @@ impl AddressOwnership {
         unowned.truncate(MAX_UNOWNED);
         Self { owned, unowned }
     }
+
+    /// Adds addresses that are in no election, with their Services. They have no interface.
+    pub fn add_withheld(&mut self, withheld: &BTreeMap<Vip, BTreeSet<ServiceKey>>) {
+        for (vip, services) in withheld {
+            let interface = InterfaceName(String::new());
+            self.unowned.push(WantedAddress { vip: *vip, interface, services: services.clone() });
+        }
+        self.unowned.sort();
+        self.unowned.truncate(MAX_UNOWNED);
+    }
 }
 
 #[cfg(test)]

@@ -110,6 +110,14 @@ impl Candidates {
         nodes
     }
 
+    /// Returns the nodes that the `nodes` of the pool select; `None` if it has no such field.
+    pub(crate) fn selected_by_pool(&self) -> Option<&BTreeSet<NodeName>> {
+        let mut conditions = self.conditions.iter();
+        let (_, nodes) =
+            conditions.find(|(condition, _)| matches!(condition, Condition::PoolNodes(..)))?;
+        Some(nodes)
+    }
+
     /// Returns what a candidate has, for a message.
     pub(crate) fn describe(&self) -> String {
         let texts: Vec<_> =

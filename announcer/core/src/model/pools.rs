@@ -2,7 +2,9 @@
 //!
 //! A pool is found by the address, never by what a tenant wrote. The mark of the cloud provider ([`ANNOUNCED_BY_POOL`]) only
 //! withholds an address whose pool is not known here, which the default settings could announce on the wrong network.
+//! An address that has left its pool is found by the status of its Service.
 
+use crate::model::kept_addresses::KeptAddresses;
 use crate::model::problems::NotAnnouncedReason;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +13,9 @@ use types::address::Vip;
 use types::annotations::ANNOUNCED_BY_POOL;
 use types::kubernetes::{ObjectKey, Service, ServiceKey};
 use types::labels::Selector;
-use types::pools::{NAMED_POOL_PREFIX, NamedPeer, PoolAnnouncement, PoolRules, Pools, pool_name};
+use types::pools::{
+    NAMED_POOL_PREFIX, NamedPeer, ParsePoolsError, PoolAnnouncement, PoolRules, Pools, pool_name,
+};
 
 /// A pool that says where or how its addresses are announced.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -20,7 +24,7 @@ pub struct AnnouncedPool {
     pub name: String,
     /// Where and how.
     pub announcement: PoolAnnouncement,
-    /// Its addresses.
+    /// Its addresses, without those that it only keeps ([`KnownPools::prefixes_of`]).
     pub prefixes: Vec<IpNet>,
 }
 
@@ -45,12 +49,16 @@ enum Answer {
 #[derive(Debug, Clone, Default)]
 pub struct KnownPools {
     answer: Answer,
+    has_read_a_version: bool,
     /// The last version of the ConfigMap that existed.
     latest: Arc<Pools>,
     by_name: BTreeMap<String, ValidPool>,
     /// Names of the pools that are invalid in `latest`.
     invalid: Vec<String>,
     peers: BTreeMap<String, NamedPeer>,
+    /// Names of the peers that have been invalid since this process first read the ConfigMap.
+    peers_invalid_from_start: BTreeSet<String>,
+    kept: KeptAddresses,
     /// Marked addresses whose pool this node has seen lose its fields. They must not go unannounced until the cloud provider
     /// has removed the mark.
     outdated_marks: BTreeMap<ServiceKey, BTreeSet<Vip>>,
@@ -69,17 +77,22 @@ impl KnownPools {
     pub(crate) fn update<'a>(
         &mut self,
         latest: Option<Arc<Pools>>,
-        services: impl Iterator<Item = &'a Service>,
+        services: impl Iterator<Item = &'a Service> + Clone,
     ) {
         let Some(latest) = latest else {
             self.answer = Answer::Missing;
             return;
         };
-        self.outdated_marks = self.marks_outdated_by(&latest, services);
+        self.outdated_marks = self.marks_outdated_by(&latest, services.clone());
+        self.kept = KeptAddresses::default();
+        for service in services {
+            self.kept.insert(service, &latest);
+        }
         self.update_pools(&latest);
         self.update_peers(&latest);
         self.latest = latest;
         self.answer = Answer::Found;
+        self.has_read_a_version = true;
     }
 
     fn marks_outdated_by<'a>(
@@ -91,7 +104,7 @@ impl KnownPools {
         for service in services {
             for vip in service.marked_vips() {
                 // The mark of an address that is withheld may come from a still newer version.
-                if !self.is_withheld(service, vip) && latest.leaves_to_defaults(vip) {
+                if !self.is_withheld(service, vip) && latest.leaves_to_defaults_for(service, vip) {
                     outdated.entry(service.key.clone()).or_default().insert(vip);
                 }
             }
@@ -118,11 +131,15 @@ impl KnownPools {
 
     fn update_peers(&mut self, latest: &Pools) {
         let mut before = std::mem::take(&mut self.peers);
+        let invalid_before = std::mem::take(&mut self.peers_invalid_from_start);
         for (name, parsed) in latest.peers() {
             if let Ok(peer) = parsed {
                 self.peers.insert(name.to_owned(), peer.clone());
-            } else {
-                self.peers.extend(before.remove_entry(name));
+                continue;
+            }
+            self.peers.extend(before.remove_entry(name));
+            if !self.has_read_a_version || invalid_before.contains(name) {
+                self.peers_invalid_from_start.insert(name.to_owned());
             }
         }
     }
@@ -136,9 +153,18 @@ impl KnownPools {
         true
     }
 
-    /// Called when the mark of `service` has changed or gone: a new mark counts again.
-    pub(crate) fn forget_mark(&mut self, service: &ServiceKey) {
-        self.outdated_marks.remove(service);
+    /// Takes over the change of a Service from `before` to `after`; `None` if it does not exist.
+    pub(crate) fn update_service(&mut self, before: Option<&Service>, after: Option<&Service>) {
+        if let Some(before) = before {
+            // A new mark counts again.
+            if before.pool_mark() != after.and_then(Service::pool_mark) {
+                self.outdated_marks.remove(&before.key);
+            }
+            self.kept.remove(before);
+        }
+        if let Some(after) = after {
+            self.kept.insert(after, &self.latest);
+        }
     }
 
     /// Returns the pool of `vip`, if that says where or how it is announced.
@@ -148,12 +174,15 @@ impl KnownPools {
     }
 
     fn valid_pool_of(&self, vip: Vip) -> Option<&ValidPool> {
+        if let Some(name) = self.kept.pool_of(vip) {
+            return self.by_name.get(name);
+        }
         // A valid pool wins over the earlier form of an invalid one.
         if let Some(Ok(pool)) = self.latest.named_covering(vip) {
             return self.by_name.get(pool.name()?);
         }
-        let mut kept = self.invalid.iter().filter_map(|name| self.by_name.get(name));
-        kept.find(|valid| valid.pool.prefixes.iter().any(|prefix| prefix.contains(&vip.ip())))
+        let mut earlier = self.invalid.iter().filter_map(|name| self.by_name.get(name));
+        earlier.find(|valid| valid.pool.prefixes.iter().any(|prefix| prefix.contains(&vip.ip())))
     }
 
     /// Returns the name of the named pool of `vip`, whatever fields it has.
@@ -171,6 +200,32 @@ impl KnownPools {
     /// Returns the pools that say where or how, ordered by name.
     pub fn announced(&self) -> impl Iterator<Item = &Arc<AnnouncedPool>> {
         self.by_name.values().map(|valid| &valid.pool)
+    }
+
+    /// Returns all addresses that `pool` announces: its own, and those that it keeps.
+    #[must_use]
+    pub fn prefixes_of(&self, pool: &AnnouncedPool) -> Vec<IpNet> {
+        let mut kept: Vec<IpNet> =
+            self.kept.of_pool(&pool.name).map(|vip| vip.ip().into()).collect();
+        kept.retain(|address| !pool.prefixes.iter().any(|prefix| prefix.contains(address)));
+        let mut prefixes = pool.prefixes.clone();
+        prefixes.extend(IpNet::aggregate(&kept));
+        prefixes
+    }
+
+    /// Returns the errors of the invalid named pools and peers.
+    pub fn faults(&self) -> impl Iterator<Item = &ParsePoolsError> {
+        let of_pools = self.latest.all_named().filter_map(|(_, pool)| pool.as_ref().err());
+        of_pools.chain(self.latest.peer_faults())
+    }
+
+    /// Returns the invalid peers of which this process knows no valid form, each with its error and
+    /// with whether it was invalid already when the process started.
+    pub(crate) fn unusable_peers(&self) -> impl Iterator<Item = (&str, &ParsePoolsError, bool)> {
+        let unusable = self.latest.peers().filter(|(name, _)| !self.peers.contains_key(*name));
+        unusable.filter_map(|(name, peer)| {
+            Some((name, peer.as_ref().err()?, self.peers_invalid_from_start.contains(name)))
+        })
     }
 
     /// Returns the BGP peers of all nodes, ordered by name.
@@ -214,7 +269,7 @@ impl KnownPools {
         for vip in vips.iter().copied() {
             if self.is_withheld(service, vip) {
                 return Err(NotAnnouncedReason::PoolUnknown(
-                    self.withheld_message(vip, config_map),
+                    self.withheld_message(service, vip, config_map),
                 ));
             }
             if let Some(pool) = self.refusing_pool(service, vip) {
@@ -236,6 +291,41 @@ impl KnownPools {
         Ok(())
     }
 
+    /// Returns why this process withholds an address of `service` that one with the last valid pools
+    /// would announce. A rollout must not replace those. Only the status counts, so that no tenant
+    /// can make a node unready.
+    pub(crate) fn lost_by_restart(
+        &self,
+        service: &Service,
+        config_map: &ObjectKey,
+    ) -> Option<String> {
+        let mut in_status = service.marked_vips().filter(|vip| service.has_in_status(*vip));
+        let vip = in_status.find(|vip| self.is_withheld(service, *vip))?;
+        match self.answer {
+            Answer::Found => Some(format!("correct {}", self.invalid_pool_of(vip)?)),
+            // Many clusters have no ConfigMap, and a mark alone proves no pool.
+            _ if service.pool_record().is_none() => None,
+            Answer::Missing => Some(format!("restore the ConfigMap {config_map}")),
+            Answer::NotYet | Answer::Forbidden => {
+                Some(format!("let kube-vip list and watch the ConfigMap {config_map}"))
+            }
+        }
+    }
+
+    /// Returns the error of the invalid pool that has or keeps `vip`, or may be meant to have it.
+    fn invalid_pool_of(&self, vip: Vip) -> Option<&ParsePoolsError> {
+        if let Some(name) = self.kept.pool_of(vip) {
+            return self.latest.named(name)?.as_ref().err();
+        }
+        if let Some(pool) = self.latest.named_covering(vip) {
+            return pool.as_ref().err();
+        }
+        if !self.latest.has_unreadable_addresses() {
+            return None;
+        }
+        self.latest.all_named().find_map(|(_, pool)| pool.as_ref().err())
+    }
+
     /// Returns whether `vip` of `service` has to be planned again after the change from `before`.
     pub(crate) fn differs_for(&self, before: &Self, service: &Service, vip: Vip) -> bool {
         // The reason for withholding may be another one now.
@@ -252,6 +342,10 @@ impl KnownPools {
         if !is_marked || self.of(vip).is_some() {
             return false;
         }
+        // The pool that keeps it has lost its fields.
+        if self.kept.pool_of(vip).is_some() && self.latest.leaves_to_defaults_for(service, vip) {
+            return false;
+        }
         self.outdated_marks.get(&service.key).is_none_or(|outdated| !outdated.contains(&vip))
     }
 
@@ -265,21 +359,34 @@ impl KnownPools {
         Some(valid.pool.name.as_str())
     }
 
-    fn withheld_message(&self, vip: Vip, config_map: &ObjectKey) -> String {
-        let cause = match (self.answer, self.latest.named_covering(vip)) {
+    fn withheld_message(&self, service: &Service, vip: Vip, config_map: &ObjectKey) -> String {
+        let cause = match (self.answer, self.invalid_pool_of(vip)) {
             (Answer::NotYet | Answer::Forbidden, _) => format!(
                 "kube-vip cannot read the ConfigMap {config_map}: ask the administrator to grant list and watch on that ConfigMap, or to check the log of kube-vip"
             ),
             (Answer::Missing, _) => format!(
                 "the ConfigMap {config_map} does not exist: restore it, or give kube-vip the KUBEVIP_NAMESPACE and KUBEVIP_CONFIG_MAP of the cloud provider"
             ),
-            (Answer::Found, Some(Err(error))) => {
+            (Answer::Found, Some(error)) => {
                 format!("that pool is invalid: ask the administrator to correct {error}")
             }
-            (Answer::Found, _) => format!(
-                "the ConfigMap {config_map} has no such pool: restore the pool, or remove the annotation {ANNOUNCED_BY_POOL} to use the default settings"
+            (Answer::Found, None) => format!(
+                "{}, or remove the annotation {ANNOUNCED_BY_POOL} to use the default settings",
+                self.missing_pool_message(service, config_map)
             ),
         };
         format!("{vip} is from a pool that says where or how it is announced, but {cause}")
+    }
+
+    fn missing_pool_message(&self, service: &Service, config_map: &ObjectKey) -> String {
+        match service.pool_record() {
+            Some(record) if self.latest.named(&record.pool).is_none() => format!(
+                "the ConfigMap {config_map} has no key {NAMED_POOL_PREFIX}{} any more: restore that key",
+                record.pool
+            ),
+            _ => format!(
+                "no pool of the ConfigMap {config_map} has it now: add it to its pool again"
+            ),
+        }
     }
 }

@@ -299,6 +299,8 @@ pub enum NodeError {
     RequestedInterfaceUnusable(Box<Self>),
     /// Tenants are isolated, and this ConfigMap with the pools does not exist.
     TenantPoolsMissing(ObjectKey),
+    /// This process lacks a pool or peer that earlier ones still have, with the remedy.
+    AddressesWithheld(String),
     /// The interface has no Ethernet address to announce.
     InterfaceWithoutMac(String),
     /// The interface is down or has no carrier.
@@ -351,6 +353,7 @@ impl NodeError {
             | Self::NoControlPlaneAddress(_)
             | Self::ControlPlaneAddressIsLocal(_)
             | Self::NoRouterId(_)
+            | Self::AddressesWithheld(_)
             | Self::WaitingForPeers(..)
             | Self::WaitingForMetalPeers(_) => true,
             Self::RequestedInterfaceMissing(_)
@@ -399,6 +402,9 @@ impl fmt::Display for NodeError {
                 "tenant_isolation does not limit addresses, because the ConfigMap {key} with the pools does not exist: \
                  create it, or set KUBEVIP_NAMESPACE and KUBEVIP_CONFIG_MAP"
             ),
+            Self::AddressesWithheld(remedy) => {
+                write!(f, "not announcing some Services, because their pool or BGP peer cannot be read: {remedy}")
+            }
             Self::InterfaceWithoutMac(name) => {
                 write!(f, "cannot announce on {name}: it is not an Ethernet interface; use another interface, or BGP")
             }

@@ -233,7 +233,7 @@ impl Features {
             .contribution(eligible.service)
             .and(dhcp::planning::contribution(&self.dhcp, eligible.service))
             .and(port_mapping::planning::contribution(eligible, &self.port_mappings, config))
-            .and(dsr::planning::contribution(eligible, &self.dsr_problems, rules, config))
+            .and(dsr::planning::contribution(eligible, &self.dsr_problems, rules, state, config))
             .and(egress::planning::contribution(
                 eligible,
                 &parts.egress,
@@ -400,7 +400,16 @@ impl ServiceParts {
     ) {
         let ConnectedServices { services, vips } = connected;
         let ClassifiedServices { announced, without_endpoints, not_announced, .. } = classified;
-        dsr::planning::replace_services(&mut self.dsr, services, announced, rules, state, config);
+        let unrouted = &features.network_problems.unrouted;
+        dsr::planning::replace_services(
+            &mut self.dsr,
+            services,
+            announced,
+            rules,
+            unrouted,
+            state,
+            config,
+        );
         lost_nodes::planning::replace_services(
             &mut self.lost_nodes,
             services,
@@ -470,7 +479,7 @@ impl KeptVips {
             if !is_in_use(kept.vip) {
                 self.leases.add_kept_lease_to_plan(kept.vip, &mut plan.dhcp);
                 plan.kept_vips.insert(kept.clone());
-                plan.routed_vips.insert(kept);
+                Arc::make_mut(&mut plan.routed_vips).insert(kept);
             }
         }
     }

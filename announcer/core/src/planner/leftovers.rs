@@ -3,8 +3,11 @@
 
 use crate::model::config::Config;
 use crate::model::eligible_service::AnnotationChanges;
+use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::NotAnnouncedReason;
+use crate::model::state::State;
 use crate::planner::StatusUpdate;
+use crate::planner::ownerless::{groups_without_candidate, is_on_this_segment};
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::service_status::{changed_conditions, empties_status};
 use crate::planner::state::PlannerState;
@@ -17,6 +20,7 @@ pub(super) fn add_removals(
     updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
     classified: &ClassifiedServices<'_>,
     owns_default_group: bool,
+    resolver: &InterfaceResolver<'_>,
     all: &PlannerState,
     config: &Config,
 ) {
@@ -38,18 +42,45 @@ pub(super) fn add_removals(
             update.or_insert_with(|| StatusUpdate::unchanged(service)).annotations.extend(outdated);
         }
     };
+    let state = &all.common;
+    let names_this_node =
+        |service: &Service| service.options.vip_host.as_ref() == Some(&config.node.0);
+    let ownerless = groups_without_candidate(&classified.announced, resolver, state, config);
     for eligible in &classified.announced {
-        // After an edit of its pool, a Service may still name an owner that it no longer has.
-        let may_have_owner = eligible.has_owner() || eligible.announcement().pool.is_none();
-        remove(eligible.service, true, may_have_owner);
+        let service = eligible.service;
+        let may_have_owner = if eligible.has_owner() {
+            // This node lacks the interface. If another one has it, that one writes its own name.
+            let is_left_here = names_this_node(service) && eligible.group.is_none();
+            !is_left_here && !ownerless.contains(&eligible.placement.group)
+        } else {
+            // While the settings of a DaemonSet change, another node may still elect an owner.
+            eligible.announcement().pool.is_none() && !names_this_node(service)
+        };
+        remove(service, true, may_have_owner);
     }
     classified.without_endpoints.iter().for_each(|eligible| remove(eligible.service, true, false));
     for (service, reason) in &classified.not_announced {
         let is_empty = empties_status(service, reason, config);
-        if is_empty || *reason == NotAnnouncedReason::NoAddress {
+        let is_unannounced = match reason {
+            NotAnnouncedReason::NoAddress
+            | NotAnnouncedReason::AddressInvalid(_)
+            | NotAnnouncedReason::InterfaceInvalid(_) => true,
+            // Another node may know the pool, and announce the Service on another segment.
+            NotAnnouncedReason::PoolUnknown(_) | NotAnnouncedReason::PoolsUnreadable(_) => {
+                names_this_node(service) || names_stopped_node(service, resolver, state)
+            }
+            _ => is_empty,
+        };
+        if is_unannounced {
             remove(service, !is_empty && !service.ingress.is_empty(), false);
         }
     }
+}
+
+fn names_stopped_node(service: &Service, resolver: &InterfaceResolver<'_>, state: &State) -> bool {
+    let Some(name) = service.options.vip_host.clone().map(NodeName) else { return false };
+    !state.cluster.is_heard(&name)
+        && (state.cluster.is_unknown_node(&name) || is_on_this_segment(&name, resolver, state))
 }
 
 /// Returns the updates of Services that have another type now.
@@ -59,7 +90,7 @@ pub(super) fn updates_of_other_types(
     all.common.cluster.former_load_balancers().filter_map(|service| {
         let mut annotations = all.features.outdated_annotations(service, false, false);
         annotations.extend(service.options.vip_host.as_ref().map(|_| (VIP_HOST, None)));
-        let conditions = changed_conditions(service, Vec::new(), None);
+        let conditions = changed_conditions(service, Vec::new(), None, None);
         let update = StatusUpdate { annotations, conditions, ..StatusUpdate::unchanged(service) };
         (update != StatusUpdate::unchanged(service)).then(|| (service.key.clone(), update))
     })

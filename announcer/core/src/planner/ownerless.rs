@@ -7,7 +7,7 @@ use crate::model::interface_resolver::{InterfaceResolver, describe_interface};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::candidates::no_candidate_reason;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};
 use types::kubernetes::{NodeHealth, NodeName};
 
@@ -101,6 +101,41 @@ pub(super) fn reason(
     None
 }
 
+/// Returns whether no node may announce a Service that has endpoints. `is_absent` tells the nodes that
+/// seem to run no kube-vip.
+pub(super) fn has_no_candidate(
+    eligible: &EligibleService<'_>,
+    is_absent: impl Fn(&NodeName) -> bool,
+    state: &State,
+    config: &Config,
+) -> bool {
+    no_candidate_reason(eligible, &is_absent, state, config).is_some()
+        || required_nodes(eligible).is_some_and(|nodes| nodes.keys().all(is_absent))
+}
+
+/// Returns the groups that stay without an owner until an object is edited or a process starts. Unlike
+/// [`reason`], it leaves out what also holds during a failover.
+pub(super) fn groups_without_candidate<'a>(
+    announced: &'a [EligibleService<'_>],
+    resolver: &InterfaceResolver<'_>,
+    state: &State,
+    config: &Config,
+) -> BTreeSet<&'a GroupKey> {
+    let mut groups = BTreeSet::new();
+    for eligible in announced.iter().filter(|eligible| eligible.has_owner()) {
+        if let Some((interface, id)) = &eligible.group
+            && state.ownership.owned_group(interface, *id).is_some()
+        {
+            continue;
+        }
+        let is_absent = |node: &NodeName| has_no_process(node, eligible, resolver, state, config);
+        if has_no_candidate(eligible, is_absent, state, config) {
+            groups.insert(&eligible.placement.group);
+        }
+    }
+    groups
+}
+
 /// Returns what to say if a Service has no owner and needs an interface that all nodes may lack.
 fn missing_interface_message(eligible: &EligibleService<'_>) -> Option<String> {
     if let Some(pool) = eligible.announcement().pool_with_interface() {
@@ -158,7 +193,15 @@ fn has_no_process(
             return false;
         }
     }
-    // Hellos do not leave their segment, so silence counts only there.
+    is_on_this_segment(name, resolver, state)
+}
+
+/// Returns whether the silence of the node `name` counts: hellos do not leave their segment.
+pub(super) fn is_on_this_segment(
+    name: &NodeName,
+    resolver: &InterfaceResolver<'_>,
+    state: &State,
+) -> bool {
     let Some(node) = state.cluster.node(name) else { return false };
     node.addresses.iter().any(|ip| resolver.is_on_link(*ip))
 }

@@ -5,6 +5,7 @@ use crate::bgp::routes::Routes;
 use crate::model::interface::InterfaceVip;
 use crate::planner::Plan;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 use types::state_machine::Time;
 
@@ -15,7 +16,7 @@ pub(super) struct FirstRouteDelay {
     delay: Option<Duration>,
     ends_at: Option<Time>,
     /// BGP and table routes to the control plane.
-    earlier: (Routes, BTreeSet<InterfaceVip>),
+    earlier: (Arc<Routes>, BTreeSet<InterfaceVip>),
 }
 
 impl FirstRouteDelay {
@@ -29,11 +30,12 @@ impl FirstRouteDelay {
         // Layer 2 addresses need no rules before their routes, because routers have one next hop for them.
         let has_rings = !plan.traffic_rules.routed.is_empty();
         if plan.incomplete {
-            (self.earlier, self.ends_at) = ((plan.routes.clone(), plan.table_routes.clone()), None);
+            (self.earlier, self.ends_at) =
+                ((Arc::clone(&plan.routes), plan.table_routes.clone()), None);
         } else if has_rings && now < *self.ends_at.get_or_insert(now + delay) {
             (plan.routes, plan.table_routes) = self.earlier.clone();
             for session in plan.named_peers.sessions.values_mut() {
-                session.advertised.routes.clear();
+                session.advertised.routes = Arc::default();
             }
         } else {
             *self = Self::default();
@@ -48,7 +50,6 @@ impl FirstRouteDelay {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::Arc;
 
     #[test]
     fn nothing_waits_without_an_address_that_is_reached_by_routes_alone() {
@@ -62,8 +63,11 @@ mod tests {
         let mut delay = FirstRouteDelay::new(Some(Duration::from_secs(1)));
         let mut announced = |seconds, incomplete, count: u8| {
             let route = |n| (format!("192.0.2.{n}/32").parse().unwrap(), Default::default());
-            let mut plan =
-                Plan { incomplete, routes: (0..count).map(route).collect(), ..Plan::default() };
+            let mut plan = Plan {
+                incomplete,
+                routes: Arc::new((0..count).map(route).collect()),
+                ..Plan::default()
+            };
             Arc::make_mut(&mut plan.traffic_rules)
                 .routed
                 .insert("192.0.2.1".parse().unwrap(), true);

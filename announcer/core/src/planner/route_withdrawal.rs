@@ -5,6 +5,7 @@ use crate::bgp::routes::Routes;
 use crate::planner::Plan;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 use types::state_machine::Time;
 
@@ -34,11 +35,11 @@ impl RouteDrain {
         }
     }
 
-    fn remove_drained(&mut self, routes: &mut Routes, draining: &BTreeSet<IpNet>, now: Time) {
+    fn remove_drained(&mut self, routes: &mut Arc<Routes>, draining: &BTreeSet<IpNet>, now: Time) {
         for prefix in draining {
             let since = *self.since.entry(*prefix).or_insert(now);
             if since + DRAIN_TIME <= now {
-                routes.remove(prefix);
+                Arc::make_mut(routes).remove(prefix);
             }
         }
     }
@@ -106,7 +107,8 @@ mod tests {
     ) -> (Vec<String>, Option<Time>) {
         let prefixes: BTreeSet<IpNet> =
             draining.iter().map(|prefix| prefix.parse().unwrap()).collect();
-        let routes = prefixes.iter().map(|prefix| (*prefix, Default::default())).collect();
+        let routes =
+            Arc::new(prefixes.iter().map(|prefix| (*prefix, Default::default())).collect());
         let mut plan = Plan { routes, draining_routes: prefixes, ..Plan::default() };
         drain.withdraw_drained(&mut plan, at(seconds));
         (plan.routes.keys().map(ToString::to_string).collect(), drain.next_timeout())

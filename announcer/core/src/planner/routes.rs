@@ -11,6 +11,7 @@ use crate::planner::control_plane::{ConfiguredGroup, configured_groups};
 use crate::planner::groups::PlannedGroups;
 use crate::planner::{Plan, control_plane};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use types::address::Vip;
 
 /// What the Services that this node serves need on it.
@@ -65,7 +66,7 @@ impl RoutedVips {
                 let on_interface =
                     |vip: &Vip| InterfaceVip { interface: interface.clone(), vip: *vip };
                 plan.table_routes.extend(self.in_table.iter().map(on_interface));
-                plan.routed_vips.extend(self.attached.iter().map(on_interface));
+                Arc::make_mut(&mut plan.routed_vips).extend(self.attached.iter().map(on_interface));
             }
             Err(error) => drop(plan.node_errors.insert(error)),
         }
@@ -116,7 +117,7 @@ fn add_served_group(
     let vips: Vec<_> = vips.filter(|vip| !control_plane::is_own_address(**vip, state)).collect();
     let interface_vip = |vip: &Vip| InterfaceVip { interface: interface.clone(), vip: *vip };
     if !config.arp {
-        plan.routed_vips.extend(vips.iter().copied().map(interface_vip));
+        Arc::make_mut(&mut plan.routed_vips).extend(vips.iter().copied().map(interface_vip));
     }
     // Connections that arrive before the address is configured would be rejected.
     let configured =

@@ -14,6 +14,7 @@ use crate::planner::node_labels::{self, ServiceLabel};
 use crate::planner::routes::RoutedVips;
 use crate::planner::state::PlannerState;
 use crate::planner::traffic_rules::traffic_rules;
+use crate::planner::withheld::{self, Withheld};
 use crate::planner::{StatusUpdate, service_eligibility, service_status, service_warnings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,6 +37,7 @@ pub(super) struct ServicePlan {
     pub(super) no_longer_owned: Vec<ServiceKey>,
     /// Services whose status this node keeps empty.
     pub(super) refused: BTreeSet<ServiceKey>,
+    pub(super) withheld: BTreeMap<ServiceKey, Withheld>,
     pub(super) warnings: Arc<Warnings>,
     pub(super) features: ServiceParts,
     addresses: AddressIndex,
@@ -116,6 +118,7 @@ impl ServicePlan {
         self.routed_vips.replace(&connected.vips, announced, state, config);
         let labels = node_labels::service_labels(announced, state, config);
         replace(&mut self.labels, &connected.services, labels);
+        replace(&mut self.withheld, &connected.services, withheld::find(&classified, all, config));
         let (mut status_updates, mut probes, mut warnings) = Default::default();
         for key in &connected.services {
             self.refused.remove(key);

@@ -14,7 +14,7 @@ use crate::planner::{StatusUpdate, VipHost, leftovers, ownerless, vips_of_nodes}
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::{Ingress, Service, ServiceKey};
-use types::status_conditions::StatusConditions;
+use types::status_conditions::{PoolRecord, StatusConditions};
 
 /// Returns the status updates that this node has to write, and the probes that others wait for.
 pub(super) fn status_updates(
@@ -80,7 +80,14 @@ pub(super) fn status_updates(
             updates.entry(service.key.clone()).or_insert(update);
         }
     }
-    leftovers::add_removals(&mut updates, classified, owns_default_group, planner_state, config);
+    leftovers::add_removals(
+        &mut updates,
+        classified,
+        owns_default_group,
+        resolver,
+        planner_state,
+        config,
+    );
     vips_of_nodes::add_conditions(&mut updates, classified, state, config);
     (updates, probes)
 }
@@ -121,7 +128,8 @@ fn superseded_updates<'a>(classified: &ClassifiedServices<'a>) -> Vec<(&'a Servi
         let in_status = service.ingress.iter().flat_map(|ingress| Vip::new(ingress.ip));
         let taken = in_status.filter(|vip| service.is_first_holder_of(*vip) && is_taken(vip));
         let shared = service.shared_addresses().iter().copied().chain(taken).collect();
-        let conditions = Some(changed_conditions(service, shared, None)?);
+        let conditions =
+            Some(changed_conditions(service, shared, None, service.pool_record().cloned())?);
         Some((service, StatusUpdate { conditions, ..StatusUpdate::unchanged(service) }))
     };
     ours.filter_map(update).collect()
@@ -219,7 +227,12 @@ fn status_update_with_ingress(
         }
     });
     StatusUpdate {
-        conditions: changed_conditions(service, shared, dns_group),
+        conditions: changed_conditions(
+            service,
+            shared,
+            dns_group,
+            pool_record(service, &ingress, placement),
+        ),
         ingress: ingress
             .iter()
             .ne(service.ingress.iter().chain(&service.proxy_ingress))
@@ -228,18 +241,45 @@ fn status_update_with_ingress(
     }
 }
 
+/// Returns the record of the pool that belongs to the status `ingress`.
+fn pool_record(
+    service: &Service,
+    ingress: &[Ingress],
+    placement: Option<&Placement>,
+) -> Option<PoolRecord> {
+    let entries = ingress.iter().filter(|entry| entry.is_vip);
+    let mut vips: Vec<Vip> = entries.flat_map(|entry| Vip::new(entry.ip)).collect();
+    if let Some(pool) = &placement?.announcement.pool {
+        return PoolRecord::new(&pool.name, vips);
+    }
+    // The pool has lost its fields. The cloud provider needs the record to remove its mark.
+    let record = service.pool_record()?;
+    vips.retain(|vip| {
+        record.vips.contains(vip) && service.marked_vips().any(|marked| marked == *vip)
+    });
+    PoolRecord::new(&record.pool, vips)
+}
+
 pub(super) fn changed_conditions(
     service: &Service,
     shared: Vec<Vip>,
     dns_group: Option<String>,
+    pool: Option<PoolRecord>,
 ) -> Option<StatusConditions> {
     let mut used_by_nodes = service.used_by_nodes().to_vec();
     used_by_nodes.retain(|(_, vip)| service.has_in_status(*vip));
     let is_changed = shared != service.shared_addresses()
         || dns_group.as_ref() != service.dns_group()
+        || pool.as_ref() != service.pool_record()
         || used_by_nodes != service.used_by_nodes();
     let others = || {
         service.conditions.as_ref().map(|conditions| conditions.others.clone()).unwrap_or_default()
     };
-    is_changed.then(|| StatusConditions { shared, dns_group, used_by_nodes, others: others() })
+    is_changed.then(|| StatusConditions {
+        shared,
+        dns_group,
+        used_by_nodes,
+        pool,
+        others: others(),
+    })
 }

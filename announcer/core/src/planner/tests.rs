@@ -240,6 +240,10 @@ proptest! {
             Arc::make_mut(&mut plan.warnings).retain(|key, _| !was_emptied(key));
             Arc::make_mut(&mut plan.dsr).retain(|key, _| !has_new_ingress(key));
             Arc::make_mut(&mut plan.dhcp).hosts.clear();
+            // Egress learns from the name on a Service whether another node has its address.
+            for address in Arc::make_mut(&mut plan.egress).addresses.values_mut() {
+                Arc::make_mut(address).has_owner = true;
+            }
             plan.dns_names.all.sort();
             plan.dns_names.frequent.clear();
             Plan { probes: BTreeMap::new(), ..plan }

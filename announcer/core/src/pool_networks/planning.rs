@@ -63,7 +63,7 @@ fn add_pool(
     let gateways = pool.announcement.gateways.iter().copied().collect();
     let carries_node_traffic = carries_node_traffic(&interface, state, config);
     let network = GatewayNetwork { interface, gateways, carries_node_traffic };
-    plan.gateways.entry(network).or_default().extend(&pool.prefixes);
+    plan.gateways.entry(network).or_default().extend(state.cluster.pools.prefixes_of(pool));
 }
 
 /// Returns whether `interface` has the default route, or an address of this Node.

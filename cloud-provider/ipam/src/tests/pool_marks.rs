@@ -3,6 +3,9 @@
 use crate::service_write::Edit;
 use crate::state::Event;
 use crate::tests::cluster::{IpamFixture, annotated, pools_seen, service};
+use types::address::Vip;
+use types::kubernetes::Ingress;
+use types::status_conditions::{PoolRecord, StatusConditions};
 
 const PLAIN: (&str, &str) = ("pool-dmz", "addresses: 10.1.0.1");
 const ON_VLAN: (&str, &str) = ("pool-dmz", "{addresses: 10.1.0.1, vlan: 200}");
@@ -48,4 +51,24 @@ fn mark_follows_a_fixed_address() {
     fixture.edit(&key, |service| service.loadbalancer_ips = Some("10.2.0.1".to_owned()));
     fixture.settle();
     assert_eq!(fixture.service(&key).pool_mark(), None);
+}
+
+#[test]
+fn mark_of_an_address_outside_its_pool_follows_the_fields_of_the_recorded_pool() {
+    let mut fixture = IpamFixture::with_pools(&[ON_VLAN]);
+    let key = fixture.store(service("shop", "web"));
+    fixture.settle();
+    fixture.edit(&key, |service| {
+        let vip: Vip = "10.1.0.1".parse().unwrap();
+        service.ingress = vec![Ingress { ip: vip.ip(), is_vip: true, ports: Vec::new() }];
+        let pool = PoolRecord::new("dmz", vec![vip]);
+        service.conditions = Some(Box::new(StatusConditions { pool, ..Default::default() }));
+    });
+    let with_vlan = "{addresses: 10.1.0.2, vlan: 200}";
+    for (pool, is_marked) in [(with_vlan, true), ("addresses: 10.1.0.2", false), (with_vlan, true)]
+    {
+        fixture.ipam.apply(pools_seen(&[("pool-dmz", pool)]));
+        fixture.settle();
+        assert_eq!(fixture.service(&key).pool_mark().is_some(), is_marked, "{pool}");
+    }
 }

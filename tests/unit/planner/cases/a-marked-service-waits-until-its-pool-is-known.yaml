@@ -27,7 +27,7 @@ steps:
       - {pools: {pool-dmz: "{addresses: 192.0.2.16/28}"}}
     plan:
       vips: {eth0: {default: [192.0.2.10]}}
-      delayedWarnings: {shop/web: {reason: NotAnnounced, mentions: has no such pool}}
+      delayedWarnings: {shop/web: {reason: NotAnnounced, mentions: no pool of the ConfigMap}}
   - given:
       - {pools: {pool-dmz: "{addresses: 192.0.2.16/28, announce: layer2}"}}
     plan:

@@ -20,6 +20,7 @@ use types::kubernetes::{
 };
 use types::labels::Labels;
 use types::pools::Pools;
+use types::status_conditions::StatusConditions;
 
 /// A change of the cluster. Watchers parse what they receive; nothing else enters the planner.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,6 +89,7 @@ impl ClusterEvent {
             || egress.as_ref().is_some_and(|options| !options.written.is_empty())
             || !service.shared_addresses().is_empty()
             || !service.used_by_nodes().is_empty()
+            || service.pool_record().is_some()
             || service.dns_group().is_some();
         match service.kind {
             ServiceType::LoadBalancer => Self::ServiceUpdated(service),
@@ -391,16 +393,13 @@ impl Cluster {
         if known == Some(&service) {
             return Affected::Nothing;
         }
-        let has_other_mark = known.and_then(Service::pool_mark) != service.pool_mark();
         // The name of the node is written again if it was removed, but not if another owner has replaced it.
         if known.is_some_and(|known| known.options.vip_host.is_some())
             && service.options.vip_host.is_none()
         {
             self.written_hosts.remove(&key);
         }
-        if has_other_mark {
-            self.pools.forget_mark(&key);
-        }
+        self.pools.update_service(self.services.get(&key).map(Box::as_ref), Some(&service));
         self.former_load_balancers.remove(&key);
         let by_status = self.count_status_ips(&key, our_ingress(&service, &self.class));
         self.services.insert(key.clone(), Box::new(service));
@@ -442,7 +441,7 @@ impl Cluster {
 
     fn remove_service(&mut self, key: &ServiceKey) -> Affected {
         self.written_hosts.remove(key);
-        self.pools.forget_mark(key);
+        self.pools.update_service(self.services.get(key).map(Box::as_ref), None);
         let by_status = self.count_status_ips(key, &[]);
         match (self.services.remove(key), self.former_load_balancers.remove(key)) {
             (Some(_), _) => Affected::services([key.clone()]).and(by_status),
@@ -496,6 +495,12 @@ impl Cluster {
             let (version, ingress) = (service.version.clone(), service.ingress.clone());
             let mut reported = Service { version, ingress, ..known.clone() };
             reported.options.vip_host.clone_from(&service.options.vip_host);
+            // The record of the pool is written with the addresses.
+            let mut conditions = reported.conditions.take().unwrap_or_default();
+            conditions.pool = service.pool_record().cloned();
+            if *conditions != StatusConditions::default() {
+                reported.conditions = Some(conditions);
+            }
             reported == *service
         })
     }

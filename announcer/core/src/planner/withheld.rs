@@ -1,0 +1,72 @@
+//! Services that have addresses, and that the pools keep this node from announcing. They are in no
+//! election, so monitoring and readiness have to learn of them here.
+
+use crate::model::config::Config;
+use crate::model::problems::{NodeError, NotAnnouncedReason};
+use crate::planner::ownerless::has_no_candidate;
+use crate::planner::service_eligibility::ClassifiedServices;
+use crate::planner::state::PlannerState;
+use std::collections::{BTreeMap, BTreeSet};
+use types::address::Vip;
+use types::kubernetes::ServiceKey;
+
+/// Limit of the Services in a plan; the metric lists no more.
+const MAX_LISTED: usize = 100;
+
+/// Addresses that are in no election, each with its Services.
+pub type WithheldVips = BTreeMap<Vip, BTreeSet<ServiceKey>>;
+
+/// One such Service.
+#[derive(Debug)]
+pub(super) struct Withheld {
+    vips: Vec<Vip>,
+    /// Set if a node that was started earlier may still announce them.
+    error: Option<NodeError>,
+}
+
+/// Returns the withheld ones of the `classified` Services.
+pub(super) fn find(
+    classified: &ClassifiedServices<'_>,
+    all: &PlannerState,
+    config: &Config,
+) -> BTreeMap<ServiceKey, Withheld> {
+    let state = &all.common;
+    let mut withheld = BTreeMap::new();
+    for (service, reason) in &classified.not_announced {
+        let error = match reason {
+            NotAnnouncedReason::PoolUnknown(_) => {
+                state.cluster.pools.lost_by_restart(service, &config.pools_config_map)
+            }
+            // The cloud provider has accepted the Service once. Other requests for what a
+            // namespace may not have are no outage.
+            NotAnnouncedReason::NotAllowed(_) if service.is_managed => None,
+            _ => continue,
+        };
+        let error = error.map(NodeError::AddressesWithheld);
+        withheld.insert(service.key.clone(), Withheld { vips: all.vips_of(service), error });
+    }
+    // Addresses with an owner stay in their election, which knows that it has no candidate.
+    for eligible in classified.announced.iter().filter(|eligible| eligible.is_ecmp()) {
+        if has_no_candidate(eligible, |_| false, state, config) {
+            let vips = eligible.vips().collect();
+            withheld.insert(eligible.service.key.clone(), Withheld { vips, error: None });
+        }
+    }
+    withheld
+}
+
+/// Returns the addresses of the first of the `withheld` Services.
+pub(super) fn first_vips(withheld: &BTreeMap<ServiceKey, Withheld>) -> WithheldVips {
+    let mut by_vip = WithheldVips::new();
+    for (key, service) in withheld.iter().take(MAX_LISTED) {
+        for vip in &service.vips {
+            by_vip.entry(*vip).or_default().insert(key.clone());
+        }
+    }
+    by_vip
+}
+
+/// Returns why this node is not ready because of `withheld` Services; one cause is enough.
+pub(super) fn node_error(withheld: &BTreeMap<ServiceKey, Withheld>) -> Option<NodeError> {
+    withheld.values().find_map(|service| service.error.clone())
+}
