@@ -17,6 +17,7 @@ PARTS=(
   'properties     the property tests with PROPERTY_SEEDS (20) random seeds'
   'providers      STOPS (300) stops of one of two cloud providers'
   'faults         FAULTS (300) faults on a segment alone'
+  'walk           WALK_SEEDS (1 to 10) walks of WALK_STEPS (150) edits and faults on real processes, WALKS_AT_ONCE (2) side by side'
   'limits         memory with 200 Services at every limit'
   'preferred      a preferred node takes its address back after a minute'
   'kills          KILLS (200) rounds of kill -9 on the cluster'
@@ -114,6 +115,25 @@ upgrade_from_older_releases() {
   run_tests netns --test-threads=1 0_3_0 0_2_0
 }
 
+# Plays each seed in a process of its own, with the build of the tests, and ends with one line for each.
+random_walks() {
+  local program seed status=0 logs=$PWD/$OUTPUT/walk
+  local -a seeds
+  read -ra seeds <<<"${WALK_SEEDS:-$(seq -s ' ' 10)}"
+  "$BED" build
+  program=$(test_program netns)
+  mkdir -p "$logs"
+  for seed in "${seeds[@]}"; do rm -rf "${logs:?}/$seed" "$logs/$seed.log"; done
+  # shellcheck disable=SC2016 # the inner shell expands them
+  local one_walk='SEED=$2 env -C tests "$0" --nocapture random_walk:: 2>&1 | tee "$1/$2.log"'
+  printf '%s\n' "${seeds[@]}" | KUBE_VIP_BIN_DIR=$PWD/target/test/bin \
+    xargs -n 1 -P "${WALKS_AT_ONCE:-2}" bash -o pipefail -c "$one_walk" "$program" "$logs" || status=1
+  for seed in "${seeds[@]}"; do
+    grep "^seed $seed: " "$logs/$seed.log" || echo "seed $seed: its cluster has not started"
+  done
+  return "$status"
+}
+
 # run PART
 run() {
   case $1 in
@@ -124,6 +144,7 @@ run() {
       build static tools
       target/release/soak "$1"
       ;;
+    walk) random_walks ;;
     limits)
       "$BED" build
       build static

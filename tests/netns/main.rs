@@ -14,5 +14,6 @@ mod platforms;
 mod pool_networks;
 mod pool_upgrade;
 mod port_mapping;
+mod random_walk;
 mod standalone;
 mod switches;

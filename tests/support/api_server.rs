@@ -168,6 +168,14 @@ impl Bare {
         Ok(&self.processes.as_ref().context(IS_BORROWED)?.etcd)
     }
 
+    /// Stops the API server and etcd, and starts them again.
+    ///
+    /// # Errors
+    /// A program does not come up again.
+    pub async fn restart(&mut self) -> Result<()> {
+        self.restart_after("true").await
+    }
+
     /// Copies the data of etcd, which is stopped meanwhile.
     ///
     /// # Errors
