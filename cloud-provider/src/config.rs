@@ -199,6 +199,9 @@ define_settings! {
     ];
 }
 
+/// The settings that name the ConfigMap: its namespace, and its name.
+pub(crate) const CONFIG_MAP_SETTINGS: [Setting; 2] = [NAMESPACE.setting, CONFIG_MAP.setting];
+
 /// The [`SETTINGS`] that select the cluster, the ConfigMap and the Services. Commands accept them too.
 pub(crate) const CLUSTER_SETTINGS: [Setting; 8] = [
     CONTROL_PLANE_LEASES.setting,

@@ -2,8 +2,9 @@
 //! and `check` of a file against what exists.
 
 use anyhow::{Context, Result};
+use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{ConfigMap, Node, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod, Service};
 use kube::Api;
 use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
@@ -216,5 +217,86 @@ pool-internal   IPv4     11     1      10
 pool-public     IPv4     4      1      3
 ";
     assert_eq!(ended.stdout, expected);
+    Ok(())
+}
+
+/// The shipped DaemonSet, with a pod on each of `nodes`.
+async fn install_announcer(bare: &Bare, nodes: &[&str]) -> Result<()> {
+    bare.apply(&root().join("manifests/announcer.yaml")).await?;
+    let daemon_sets: Api<DaemonSet> = Api::namespaced(bare.client.clone(), SYSTEM);
+    let template = daemon_sets.get("kube-vip-ds").await?.spec.context("no spec")?.template;
+    let pods: Api<Pod> = Api::namespaced(bare.client.clone(), SYSTEM);
+    for node in nodes {
+        let mut pod = json!(template);
+        pod["metadata"]["name"] = json!(format!("kube-vip-{node}"));
+        pod["spec"]["nodeName"] = json!(node);
+        pods.create(&PostParams::default(), &serde_json::from_value(pod)?).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn check_without_a_file_shows_the_nodes_of_the_live_pools_and_peers() -> Result<()> {
+    let bare = Bare::start().await?;
+    let ended = ask(bare.admin(), &["check"], &[]).await?;
+    assert_eq!(ended.status.code(), Some(1), "{ended:?}");
+    assert!(ended.stdout.contains("[NoConfigMap]"), "{ended:?}");
+    let ended = ask(bare.provider(), &["check"], &[("KUBEVIP_NAMESPACE", "default")]).await?;
+    assert_eq!(ended.status.code(), Some(2), "{ended:?}");
+
+    let nodes: Api<Node> = Api::all(bare.client.clone());
+    for (name, rack) in [("n1", "a"), ("n2", "b"), ("without-pod", "a")] {
+        let node = json!({"metadata": {"name": name, "labels": {"rack": rack}}});
+        nodes.create(&PostParams::default(), &serde_json::from_value(node)?).await?;
+    }
+    install_announcer(&bare, &["n1", "n2"]).await?;
+    let pools = json!({
+        "pool-lan": "{addresses: 198.51.100.8, preferred-nodes: rack=b, peers: tor}",
+        "pool-routed": "{addresses: 203.0.113.8, announce: bgp}",
+        "peer-tor": "{address: 192.0.2.1, as: 64501, nodes: [rack=a]}",
+    });
+    bare.set_pools(&pools).await?;
+    let ended = ask(bare.admin(), &["check"], &[]).await?;
+    let expected = "
+POOL          NODES   PREFERRED
+pool-lan      n1,n2   n2
+pool-routed   n1
+
+PEER       ADDRESS     AS      NODES
+peer-tor   192.0.2.1   64501   n1
+
+ConfigMap kube-system/kubevip: warning: pool-lan: peers: the field has no effect, since kube-vip \
+runs without bgp_enable; write announce: bgp or both, or remove it [PeersUnused]
+ConfigMap kube-system/kubevip: 0 errors, 1 warning
+";
+    assert!(ended.status.success() && ended.stdout.ends_with(expected), "{}", ended.stdout);
+    let ended = ask(bare.admin(), &["check", "-o=json"], &[]).await?;
+    let answer: Value = serde_json::from_str(&ended.stdout)?;
+    assert_eq!(answer["pools"][0]["nodes"], json!({"count": 2, "names": ["n1", "n2"]}));
+    assert_eq!(answer["peers"][0]["nodes"], json!({"count": 1, "names": ["n1"]}));
+    Ok(())
+}
+
+#[tokio::test]
+async fn check_reads_tenant_isolation_from_the_daemon_set() -> Result<()> {
+    let bare = Bare::start().await?;
+    install_announcer(&bare, &[]).await?;
+    let provider = cloud_provider(bare.provider())?;
+    bare.set_pools(&json!({"range-global": "198.51.100.8"})).await?;
+    let web = bare.create("default", NewService::called("web")).await?;
+    web.allocated(LATER).await.with_context(|| provider.last_lines())?;
+    let file = config_map(&json!({"range-global": "198.51.100.9"}))?;
+    let name = file.path().to_string_lossy();
+    let ended = ask(bare.admin(), &["check", "-f", &name], &[]).await?;
+    assert!(ended.status.success() && ended.stdout.contains("[AddressKept]"), "{ended:?}");
+
+    let isolate = ["-n", SYSTEM, "set", "env", "daemonset/kube-vip-ds", "tenant_isolation=true"];
+    tests::process::output(bare.kubectl(&isolate)).await?;
+    let ended = ask(bare.admin(), &["check", "-f", &name], &[]).await?;
+    assert_eq!(ended.status.code(), Some(1), "{ended:?}");
+    assert!(ended.stdout.contains("will not be announced (default/web 198.51.100.8)"), "{ended:?}");
+    assert!(ended.stdout.ends_with("1 error, 0 warnings\n"), "{ended:?}");
+    let ended = ask(bare.admin(), &["check", "--tenant-isolation=false", "-f", &name], &[]).await?;
+    assert!(ended.status.success(), "{ended:?}");
     Ok(())
 }

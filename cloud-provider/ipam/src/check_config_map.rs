@@ -1,11 +1,12 @@
 //! Validation of a ConfigMap with address pools before it is applied: its errors, and its effect on existing Services.
 
 use crate::allocate::why_unusable;
+use crate::announcing_nodes::{AnnouncingNodes, unused_peers};
+use crate::check_announcements::check_announcements;
 use crate::pool_choice::candidate_pools;
 use crate::refusal::{Refusal, RefusalReason};
 use crate::state::{IpamState, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use types::address::Family;
 use types::kubernetes::ServiceKey;
 use types::pools::{
@@ -16,39 +17,7 @@ use types::pools::{
 use types::settings::parse_go_bool;
 use types::spelling::most_similar;
 
-/// An error or a warning about the ConfigMap.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finding {
-    /// The rule that was violated.
-    pub rule: Rule,
-    /// The key of the ConfigMap with the problem; `None` if it concerns several keys or none.
-    pub key: Option<String>,
-    /// The problem and what to do about it, without the key.
-    pub message: String,
-}
-
-impl Finding {
-    /// Creates a finding about the ConfigMap as a whole, or about its file.
-    #[must_use]
-    pub fn for_config_map(rule: Rule, message: impl Into<String>) -> Self {
-        Self { rule, key: None, message: message.into() }
-    }
-
-    /// Creates a finding about `key`.
-    #[must_use]
-    pub fn for_key(key: impl Into<String>, rule: Rule, message: impl Into<String>) -> Self {
-        Self { rule, key: Some(key.into()), message: message.into() }
-    }
-}
-
-impl fmt::Display for Finding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.key {
-            Some(key) => write!(f, "{key}: {}", self.message),
-            None => f.write_str(&self.message),
-        }
-    }
-}
+pub use crate::findings::{Finding, Rule, Severity, join_names};
 
 /// Validates a ConfigMap with this `data`. Returns errors first, then warnings, each ordered by key. With `snapshot`
 /// the effect on that cluster is checked, too.
@@ -66,7 +35,12 @@ pub fn validate(data: &BTreeMap<String, String>, snapshot: Option<Snapshot>) -> 
         findings.push(Finding::for_config_map(Rule::NoPools, message));
     }
     findings.extend(check_values(data));
-    findings.extend(check_cluster(data, snapshot.unwrap_or_default()));
+    let snapshot = snapshot.unwrap_or_default();
+    findings.extend(unused_peers(&pools, &snapshot));
+    if let Some(nodes) = AnnouncingNodes::new(&pools, &snapshot) {
+        findings.extend(nodes.unmatched_selectors());
+    }
+    findings.extend(check_cluster(data, snapshot));
     findings.sort_by(|one, other| {
         (one.rule.severity(), &one.key).cmp(&(other.rule.severity(), &other.key))
     });
@@ -75,17 +49,19 @@ pub fn validate(data: &BTreeMap<String, String>, snapshot: Option<Snapshot>) -> 
 
 // Checks of the pools against each other, reserved addresses and existing Services.
 
-/// Maximum number of names in a message; the others are only counted.
-const MAX_LISTED_NAMES: usize = 5;
-
 /// Returns the findings about the effect of these pools on the cluster.
 fn check_cluster(data: &BTreeMap<String, String>, snapshot: Snapshot) -> Vec<Finding> {
+    let announcements = check_announcements(data, &snapshot);
     let mut ipam = snapshot.into_state(Some(data));
-    let mut findings = unusable_pools(&ipam);
+    let mut findings = announcements.findings;
+    findings.extend(unusable_pools(&ipam));
     findings.extend(overlapping_pools(&ipam));
     findings.extend(reserved_in_pools(&ipam));
     let without_address = ipam.services_without_address();
     ipam.plan();
+    // A Service that will not be announced must not also be said to keep its address.
+    ipam.plan.refusals.retain(|key, _| !announcements.services.contains(key));
+    ipam.plan.outside_pool.retain(|key, _| !announcements.services.contains(key));
     findings.extend(refused_services(&ipam, &without_address));
     findings.extend(services_outside_pool(&ipam));
     findings
@@ -227,18 +203,6 @@ impl IpamState {
     }
 }
 
-/// Joins names: `a, b and c`, or `a, b, c, d, e and 7 others`.
-#[must_use]
-pub fn join_names(names: &[String]) -> String {
-    let mut shown: Vec<String> = names.iter().take(MAX_LISTED_NAMES).cloned().collect();
-    let last = match names.len().saturating_sub(MAX_LISTED_NAMES) {
-        0 => shown.pop().unwrap_or_default(),
-        1 => "1 other".to_owned(),
-        others => format!("{others} others"),
-    };
-    if shown.is_empty() { last } else { format!("{} and {last}", shown.join(", ")) }
-}
-
 // Checks of the keys of the ConfigMap.
 
 /// Prefixes of the keys that end with the name of a namespace.
@@ -343,142 +307,6 @@ fn check_namespace(key: &str, namespaces: &BTreeSet<String>) -> Option<Finding> 
         None => format!("namespace {scope} does not exist, so the key has no effect yet"),
     };
     Some(Finding::for_key(key, Rule::NamespaceUnknown, message))
-}
-
-// The validation rules and their severity.
-
-/// The severity of a finding.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Severity {
-    /// The API server would reject the ConfigMap, or a part of it would not work.
-    Error,
-    /// It works, but is probably not intended.
-    Warning,
-}
-
-impl fmt::Display for Severity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Error => "error",
-            Self::Warning => "warning",
-        })
-    }
-}
-
-/// A validation rule.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Rule {
-    /// A file is not valid YAML.
-    NotYaml,
-    /// The files do not have the ConfigMap that the provider reads.
-    NoConfigMap,
-    /// The files have that ConfigMap more than once.
-    Repeated,
-    /// The API server would reject the object.
-    NotAllowed,
-    /// An entry of a pool is invalid.
-    PoolSyntax,
-    /// A pool has no entries.
-    PoolEmpty,
-    /// A pool has only addresses ending in .0 or .255, which are not assigned.
-    PoolGivesNothing,
-    /// A pool has too few addresses for the existing Services.
-    PoolTooSmall,
-    /// The value of an option is invalid.
-    OptionValue,
-    /// A BGP peer is invalid.
-    PeerSyntax,
-    /// A pool names a BGP peer that has no key.
-    PeerUnknown,
-    /// The object has no namespace.
-    NamespaceMissing,
-    /// A part of the object is ignored.
-    NotRead,
-    /// The ConfigMap has no pool.
-    NoPools,
-    /// A key is unknown.
-    KeyUnknown,
-    /// A key is unused, because another one takes precedence.
-    KeyUnused,
-    /// A key is for a namespace that does not exist.
-    NamespaceUnknown,
-    /// Two pools have addresses in common.
-    Overlap,
-    /// A DHCP marker is ignored, because the pool has addresses of the same family.
-    MarkerUnused,
-    /// An aggregate would reach beyond its pool.
-    AggregateTooWide,
-    /// A pool has addresses of nodes or of the control plane.
-    AddressReserved,
-    /// Services keep addresses that are not in their pool any more.
-    AddressKept,
-    /// There is no suitable pool for some Services.
-    NoPoolFits,
-}
-
-impl Rule {
-    /// All rules, errors first.
-    pub const ALL: [Self; 23] = [
-        Self::NotYaml,
-        Self::NoConfigMap,
-        Self::Repeated,
-        Self::NotAllowed,
-        Self::PoolSyntax,
-        Self::PoolEmpty,
-        Self::PoolGivesNothing,
-        Self::PoolTooSmall,
-        Self::OptionValue,
-        Self::PeerSyntax,
-        Self::PeerUnknown,
-        Self::NamespaceMissing,
-        Self::NotRead,
-        Self::NoPools,
-        Self::KeyUnknown,
-        Self::KeyUnused,
-        Self::NamespaceUnknown,
-        Self::Overlap,
-        Self::MarkerUnused,
-        Self::AggregateTooWide,
-        Self::AddressReserved,
-        Self::AddressKept,
-        Self::NoPoolFits,
-    ];
-
-    /// Returns the severity of findings of this rule.
-    #[must_use]
-    pub const fn severity(self) -> Severity {
-        match self {
-            Self::NotYaml
-            | Self::NoConfigMap
-            | Self::Repeated
-            | Self::NotAllowed
-            | Self::PoolSyntax
-            | Self::PoolEmpty
-            | Self::PoolGivesNothing
-            | Self::PoolTooSmall
-            | Self::OptionValue
-            | Self::PeerSyntax
-            | Self::PeerUnknown => Severity::Error,
-            Self::NamespaceMissing
-            | Self::NotRead
-            | Self::NoPools
-            | Self::KeyUnknown
-            | Self::KeyUnused
-            | Self::NamespaceUnknown
-            | Self::Overlap
-            | Self::MarkerUnused
-            | Self::AggregateTooWide
-            | Self::AddressReserved
-            | Self::AddressKept
-            | Self::NoPoolFits => Severity::Warning,
-        }
-    }
-}
-
-impl fmt::Display for Rule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(self, f)
-    }
 }
 
 // Checks of the values of pools and options, one key at a time.

@@ -13,6 +13,8 @@
 
 mod admission;
 pub mod allocate;
+pub mod announcing_nodes;
+mod check_announcements;
 pub mod check_config_map;
 pub mod cloud;
 mod cloud_needs;
@@ -20,6 +22,7 @@ pub mod config_map_status;
 pub mod conflict;
 pub mod explain;
 pub mod fencing;
+mod findings;
 pub mod free_addresses;
 pub mod metallb_import;
 mod moves;

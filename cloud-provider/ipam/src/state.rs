@@ -17,6 +17,7 @@ use types::address::{AddressRequest, Vip};
 use types::kubernetes::{
     ObjectKey, ResourceVersion, Service, ServiceKey, ServicePort, ServiceType,
 };
+use types::labels::Labels;
 use types::pools::{ParsePoolsError, Pools};
 
 /// The latest known state of the cluster, and all decisions that the watch has not confirmed yet.
@@ -536,13 +537,42 @@ pub struct Snapshot {
     /// Services without a pool get an address from Equinix Metal.
     #[serde(default)]
     pub has_cloud: bool,
+    /// The labels of all nodes, by name; `None` if they could not be read.
+    #[serde(default)]
+    pub nodes: Option<BTreeMap<String, Labels>>,
+    /// How the programs run.
+    #[serde(default)]
+    pub installation: Installation,
+}
+
+/// What is known of how both programs run in a cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Installation {
+    /// Whether `tenant_isolation` is on.
+    pub tenant_isolation: bool,
+    /// Whether kube-vip has `bgp_enable`; `None` if that is unknown.
+    pub has_bgp: Option<bool>,
+    /// The nodes with a pod of kube-vip; `None` if they are unknown, so that all nodes count.
+    pub announcer_nodes: Option<BTreeSet<String>>,
 }
 
 impl Snapshot {
+    /// Returns the `data` of the ConfigMap in the cluster, if that exists and could be read.
+    #[must_use]
+    pub fn live_pools(&self) -> Option<&BTreeMap<String, String>> {
+        self.events.iter().find_map(|event| match event {
+            Event::PoolsChanged(data) => data.as_ref(),
+            _ => None,
+        })
+    }
+
     /// Builds the state, before any plan: each Service holds only the addresses in its fields. `pools` simulates a
     /// change of the ConfigMap to this data.
     pub(crate) fn into_state(self, pools: Option<&BTreeMap<String, String>>) -> IpamState {
-        let mut state = IpamState::new(self.class).with_config_map(self.config_map);
+        let mut state = IpamState::new(self.class)
+            .with_config_map(self.config_map)
+            .with_tenant_isolation(self.installation.tenant_isolation);
         state.cloud = self.has_cloud.then(CloudNeeds::default);
         let is_pools = |event: &Event| matches!(event, Event::PoolsChanged(_));
         let (current_pools, others): (Vec<_>, Vec<_>) = self.events.into_iter().partition(is_pools);

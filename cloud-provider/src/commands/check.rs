@@ -1,16 +1,20 @@
-//! `kube-vip-cloud-provider check`: validates a ConfigMap with address pools before it is applied.
+//! `kube-vip-cloud-provider check`: validates a ConfigMap with address pools, in a file or in the cluster.
 
+mod installation;
+mod nodes;
 mod parsed_pools;
 pub(super) mod service_choices;
 
 use crate::commands::Command;
-use crate::commands::pools::read_cluster;
+use crate::commands::pools::{ClusterReadError, ClusterSnapshot, read_cluster};
 use crate::commands::yaml_limits::{exceeds_limit, parse_within_limits};
 use crate::config::ClusterOptions;
 use anyhow::{Context, ensure};
+use ipam::announcing_nodes::AnnouncingNodes;
 use ipam::check_config_map::{Finding, Rule, Severity, join_names, validate};
-use ipam::state::Snapshot;
-use parsed_pools::{ParsedPool, announcement_table, parse_pools, pool_table};
+use ipam::state::{Event, Snapshot};
+use nodes::{ParsedPeer, parse_peers, peer_table};
+use parsed_pools::{ParsedPool, announcement_table, node_table, parse_pools, pool_table};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use serde_saphyr::UserMessageFormatter;
@@ -23,7 +27,7 @@ use std::io::Read;
 use std::process::ExitCode;
 use types::define_settings;
 use types::kubernetes::ObjectKey;
-use types::pools::pool_name;
+use types::pools::{Pools, pool_name};
 use types::settings::parse_go_bool;
 use types::text::copy_and_paste_fault;
 
@@ -31,7 +35,13 @@ use types::text::copy_and_paste_fault;
 pub const COMMAND: Command = Command {
     name: "check",
     operand: None,
-    settings: &[FILENAME, OFFLINE.setting, STRICT.setting, OUTPUT_FLAG.setting],
+    settings: &[
+        FILENAME,
+        OFFLINE.setting,
+        STRICT.setting,
+        TENANT_ISOLATION.setting,
+        OUTPUT_FLAG.setting,
+    ],
     run: |arguments, environment| Box::pin(run(arguments, environment)),
 };
 
@@ -39,7 +49,7 @@ define_settings! {
     const FILENAME {
         flag: "filename", aliases: &["f"],
         value_name: "FILE",
-        help: "YAML or JSON file with the ConfigMap, or - for standard input. Services in the file are shown with the pool that they would get. May be repeated.",
+        help: "YAML or JSON file with the ConfigMap, or - for standard input. Services in the file are shown with the pool that they would get. May be repeated. Without it, the ConfigMap in the cluster is checked.",
     }
 }
 define_settings! {
@@ -56,6 +66,13 @@ define_settings! {
         help: "Exit with status 1 on warnings, too.",
     }
 }
+define_settings! {
+    const TENANT_ISOLATION: bool {
+        flag: "tenant-isolation", variable: "tenant_isolation",
+        kind: Bool, parser: parse_go_bool,
+        help: "Whether tenants are isolated. If this is not set, it is read from the workloads of both programs.",
+    }
+}
 
 /// Files have to be smaller than this, in bytes: ten times the largest object that an API server stores.
 const MAX_FILE_LEN: u64 = 15 << 20;
@@ -64,6 +81,7 @@ struct CheckArgs {
     files: Vec<String>,
     offline: bool,
     strict: bool,
+    tenant_isolation: Option<bool>,
     output: OutputFormat,
     cluster_options: ClusterOptions,
 }
@@ -78,6 +96,8 @@ pub(super) struct CheckResult {
     notes: Vec<String>,
     /// The valid pools.
     pools: Vec<ParsedPool>,
+    /// The valid BGP peers.
+    peers: Vec<ParsedPeer>,
     /// What the Services in the files would get.
     services: Vec<ServiceChoice>,
 }
@@ -90,6 +110,7 @@ struct CheckJson<'a> {
     findings: Vec<FindingJson>,
     notes: &'a [String],
     pools: &'a [ParsedPool],
+    peers: &'a [ParsedPeer],
     services: &'a [ServiceChoice],
 }
 
@@ -105,22 +126,27 @@ struct FindingJson {
 async fn run(arguments: &[String], environment: &[(String, String)]) -> ExitCode {
     let args = COMMAND.parse(arguments, environment, |parsed_settings, output, cluster_options| {
         let files: Vec<_> = parsed_settings.all_values(&FILENAME).map(str::to_owned).collect();
-        if files.is_empty() && parsed_settings.errors.is_empty() {
-            parsed_settings
-                .errors
-                .push("-f is required: name a file, or - for standard input".to_owned());
-        }
         let offline = parsed_settings.get(&OFFLINE);
+        if offline && files.is_empty() && parsed_settings.errors.is_empty() {
+            parsed_settings.errors.push(
+                "-f is required with --offline: name a file, or - for standard input".to_owned(),
+            );
+        }
         let strict = parsed_settings.get(&STRICT);
-        CheckArgs { files, offline, strict, output, cluster_options }
+        let tenant_isolation = parsed_settings.configured(&TENANT_ISOLATION);
+        CheckArgs { files, offline, strict, tenant_isolation, output, cluster_options }
     });
     let args = match args {
         Ok(args) => args,
         Err(error) => return exit_with_usage_error(&error),
     };
-    let files: Result<Vec<_>, _> = args.files.iter().map(|name| read_file(name)).collect();
-    let result = match files {
-        Ok(files) => check_files(&files, &args).await,
+    let result = if args.files.is_empty() {
+        check_live_config_map(&args).await
+    } else {
+        check_files(&args).await
+    };
+    let result = match result {
+        Ok(result) => result,
         Err(error) => return exit_with_usage_error(&format!("{error:#}")),
     };
     result.notes.iter().for_each(|note| print_stderr(note));
@@ -150,30 +176,69 @@ pub(super) fn read_file(name: &str) -> anyhow::Result<InputFile> {
 }
 
 /// Checks the files. Reads the cluster as well, unless `--offline` is given or the files have no ConfigMap to compare.
-async fn check_files(files: &[InputFile], args: &CheckArgs) -> CheckResult {
-    let config_map = find_config_map(files, &args.cluster_options.pools);
+async fn check_files(args: &CheckArgs) -> anyhow::Result<CheckResult> {
+    let files = args.files.iter().map(|name| read_file(name)).collect::<Result<Vec<_>, _>>()?;
+    let config_map = find_config_map(&files, &args.cluster_options.pools);
     if config_map.data.is_none() {
-        return CheckResult::from_config_map(config_map, None, Vec::new());
+        return Ok(CheckResult::from_config_map(config_map, None, Vec::new()));
     }
-    let without_cluster =
-        Snapshot { has_cloud: args.cluster_options.has_cloud, ..Snapshot::default() };
-    if args.offline {
-        return CheckResult::from_config_map(
-            config_map,
-            Some(without_cluster),
-            vec!["cluster not checked (--offline)".to_owned()],
-        );
-    }
-    match read_cluster(&args.cluster_options, true, None).await {
-        Ok(cluster) => {
-            CheckResult::from_config_map(config_map, Some(cluster.snapshot), cluster.notes)
+    let cluster = if args.offline {
+        Err("cluster not checked (--offline)".to_owned())
+    } else {
+        let cluster = read_cluster_and_installation(args).await;
+        cluster.map_err(|error| format!("cluster not checked: {error}"))
+    };
+    let (snapshot, notes) = match cluster {
+        Ok(cluster) => (cluster.snapshot, cluster.notes),
+        Err(note) => {
+            let has_cloud = args.cluster_options.has_cloud;
+            let mut snapshot = Snapshot { has_cloud, ..Snapshot::default() };
+            snapshot.installation.tenant_isolation = args.tenant_isolation.unwrap_or_default();
+            (snapshot, vec![note])
         }
-        Err(error) => CheckResult::from_config_map(
-            config_map,
-            Some(without_cluster),
-            vec![format!("cluster not checked: {error}")],
-        ),
+    };
+    Ok(CheckResult::from_config_map(config_map, Some(snapshot), notes))
+}
+
+/// Checks the ConfigMap in the cluster. Fails if that cannot be read, which must not pass for valid.
+async fn check_live_config_map(args: &CheckArgs) -> anyhow::Result<CheckResult> {
+    let key = &args.cluster_options.pools;
+    let cannot_read =
+        || format!("cannot check the ConfigMap {key} in the cluster (-f names a file)");
+    let cluster = read_cluster_and_installation(args).await.with_context(cannot_read)?;
+    let data = cluster.snapshot.live_pools().cloned();
+    let mut findings = Vec::new();
+    if data.is_none() {
+        let is_missing = cluster.snapshot.events.contains(&Event::PoolsChanged(None));
+        ensure!(is_missing, "{}: {}", cannot_read(), cluster.notes.join("; "));
+        let message = "the ConfigMap does not exist: create it, or set KUBEVIP_NAMESPACE and KUBEVIP_CONFIG_MAP to the one that the provider reads";
+        findings.push(Finding::for_config_map(Rule::NoConfigMap, message));
     }
+    let file = format!("ConfigMap {key}");
+    let config_map = ParsedConfigMap { file, data, findings, load_balancers: Vec::new() };
+    Ok(CheckResult::from_config_map(config_map, Some(cluster.snapshot), cluster.notes))
+}
+
+async fn read_cluster_and_installation(
+    args: &CheckArgs,
+) -> Result<ClusterSnapshot, ClusterReadError> {
+    let mut cluster = read_cluster(&args.cluster_options, true, None).await?;
+    match installation::read(&cluster.client, &args.cluster_options.pools).await {
+        Ok(installation) => cluster.snapshot.installation = installation,
+        Err(error) => {
+            let consequence = match args.tenant_isolation {
+                Some(_) => ", so all nodes are taken to run kube-vip",
+                None => {
+                    ", so all nodes are taken to run kube-vip, and without --tenant-isolation tenants not to be isolated"
+                }
+            };
+            cluster.notes.push(error.message(&"the DaemonSets", consequence));
+        }
+    }
+    if let Some(tenant_isolation) = args.tenant_isolation {
+        cluster.snapshot.installation.tenant_isolation = tenant_isolation;
+    }
+    Ok(cluster)
 }
 
 impl CheckResult {
@@ -185,18 +250,22 @@ impl CheckResult {
     ) -> Self {
         let mut findings = config_map.findings;
         let mut pools = Vec::new();
+        let mut peers = Vec::new();
         let mut services = Vec::new();
         if let Some(data) = &config_map.data {
-            pools = parse_pools(data);
+            let parsed = Pools::parse(data);
+            let nodes = snapshot.as_ref().and_then(|it| AnnouncingNodes::new(&parsed, it));
+            pools = parse_pools(&parsed, nodes.as_ref());
+            peers = parse_peers(&parsed, nodes.as_ref());
             services =
                 choose_pools(data, &config_map.load_balancers, snapshot.as_ref(), &mut notes);
             findings.extend(validate(data, snapshot));
         }
         findings.sort_by_key(|finding| finding.rule.severity());
-        Self { file: config_map.file, findings, notes, pools, services }
+        Self { file: config_map.file, findings, notes, pools, peers, services }
     }
 
-    /// Text output: tables of pools and Services, and the findings.
+    /// Text output: tables of pools, peers and Services, and the findings.
     pub(super) fn text(&self) -> String {
         let mut parts = Vec::new();
         // Scripts may compare the output for a ConfigMap that has only `cidr-` and `range-` keys, so that gets no table.
@@ -204,7 +273,9 @@ impl CheckResult {
         if has_named_pool || (!self.pools.is_empty() && !self.services.is_empty()) {
             parts.push(pool_table(&self.pools));
             parts.extend(announcement_table(&self.pools));
+            parts.extend(node_table(&self.pools));
         }
+        parts.extend(peer_table(&self.peers));
         if !self.services.is_empty() {
             parts.push(service_table(&self.services));
         }
@@ -243,6 +314,7 @@ impl CheckResult {
             findings: self.findings.iter().map(finding).collect(),
             notes: &self.notes,
             pools: &self.pools,
+            peers: &self.peers,
             services: &self.services,
         })
     }

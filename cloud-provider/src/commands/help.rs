@@ -74,12 +74,19 @@ const CHECK: Page = Page {
         "Finds errors in the file, and reads the cluster to show the effect on existing Services. \
          Prints named pools as it has read them, and the pool that each Service in the file would \
          get. Changes nothing.",
+        "With a cluster it also prints the nodes that will announce each pool and connect to each \
+         BGP peer. An address that will not be announced is an error. Without a file it checks \
+         the ConfigMap in the cluster.",
     ],
-    usage: &["kube-vip-cloud-provider check -f FILE [OPTIONS]"],
+    usage: &["kube-vip-cloud-provider check [-f FILE] [OPTIONS]"],
     examples: &[
         Example {
             purpose: "Check a change against the cluster",
             command: "kube-vip-cloud-provider check -f pools.yaml",
+        },
+        Example {
+            purpose: "Check the ConfigMap in the cluster",
+            command: "kube-vip-cloud-provider check",
         },
         Example {
             purpose: "Check a file without a cluster, and fail on warnings",
@@ -89,7 +96,7 @@ const CHECK: Page = Page {
     options: || command_options(&check::COMMAND),
     notes: &[
         "Exit status: 0 without errors, 1 with errors (with --strict also with warnings), 2 if a \
-         file cannot be read or on a usage error.",
+         file cannot be read, or without a file the ConfigMap, or on a usage error.",
     ],
     ..Page::EMPTY
 };

@@ -4,8 +4,7 @@ use crate::commands::Command;
 use crate::commands::reservations::list_reservations;
 use crate::config::{ClusterOptions, MetalConfig, read_metal_config};
 use crate::reserved_addresses::{
-    API_SERVERS_SELECTOR, KUBEADM_CONFIG_SELECTOR, Source, api_server_addresses,
-    endpoint_addresses, node_addresses,
+    API_SERVERS_SELECTOR, KUBEADM_CONFIG_SELECTOR, Source, api_server_addresses, endpoint_addresses,
 };
 use futures::future::{OptionFuture, join_all};
 use ipam::cloud::listing::Listing;
@@ -13,7 +12,7 @@ use ipam::free_addresses::Reserver;
 use ipam::pools_report::{HeldAddress, PoolCount, Report, WaitingService};
 use ipam::state::{Event, Snapshot};
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Node};
 use kube::api::ListParams;
 use kube::{Api, Client, Resource};
 use serde::Serialize;
@@ -34,6 +33,7 @@ use tokio::time::timeout;
 use types::address::Vip;
 use types::define_settings;
 use types::kubernetes::ObjectKey;
+use types::labels::Labels;
 use types::settings::parse_go_bool;
 
 /// The `pools` command.
@@ -216,6 +216,8 @@ const PAGE_SIZE: u32 = 500;
 
 /// The state of the cluster.
 pub(crate) struct ClusterSnapshot {
+    /// For further requests.
+    pub(super) client: Client,
     /// Of this cluster at Equinix Metal; `None` if they or the Services were not read.
     reservations: Option<Listing>,
     /// Everything that could be read.
@@ -265,9 +267,10 @@ pub(super) async fn read_cluster(
     metal: Option<&MetalConfig>,
 ) -> Result<ClusterSnapshot, ClusterReadError> {
     let client = connect(&cluster_options.kubeconfigs, &ApiRequestMetrics::default()).await?.client;
-    let (service_events, pool_events, reserved_events, namespace_names, reservations) = tokio::join!(
+    let (service_events, pool_events, nodes, reserved_events, namespace_names, reservations) = tokio::join!(
         list_services(client.clone()),
         list_pools(client.clone(), cluster_options),
+        list_nodes(client.clone()),
         list_reserved_addresses(client.clone(), &cluster_options.control_plane_leases),
         async { if namespaces { Some(list_namespaces(client.clone()).await) } else { None } },
         OptionFuture::from(metal.map(|metal| list_reservations(metal, client.clone()))),
@@ -285,6 +288,15 @@ pub(super) async fn read_cluster(
         ", so the holders of addresses are unknown",
         &mut notes,
     );
+    let mut node_labels = nodes.is_ok().then(BTreeMap::new);
+    let consequence = ", so its reserved addresses are unknown";
+    for node in unwrap_or_add_note(nodes, &Source::Nodes, consequence, &mut notes) {
+        events.push(Event::ReservedAddressesChanged(
+            Reserver::Node(node.name.clone()),
+            node.addresses,
+        ));
+        node_labels.get_or_insert_default().insert(node.name, node.labels);
+    }
     let (addresses, unread) = reserved_events;
     events.extend(addresses);
     let config_map = format!("the ConfigMap {}", cluster_options.pools);
@@ -310,7 +322,10 @@ pub(super) async fn read_cluster(
             events,
             namespaces,
             has_cloud: cluster_options.has_cloud,
+            nodes: node_labels,
+            ..Snapshot::default()
         },
+        client,
         reservations,
         notes,
         is_complete,
@@ -338,6 +353,24 @@ async fn list_services(client: Client) -> Result<Vec<Event>, ListError> {
     .await
 }
 
+/// What the commands need of a Node.
+struct ListedNode {
+    name: String,
+    labels: Labels,
+    addresses: BTreeSet<Vip>,
+}
+
+async fn list_nodes(client: Client) -> Result<Vec<ListedNode>, ListError> {
+    let api: Api<Node> = Api::all(client);
+    list_all_pages(api, ListParams::default(), |object| {
+        let labels = object.metadata.labels.iter().flatten();
+        let labels = Labels::of_node(labels.map(|(name, value)| (name.as_str(), value.as_str())));
+        let (name, addresses) = reserved_addresses::node_addresses(object);
+        Some(ListedNode { name, labels, addresses })
+    })
+    .await
+}
+
 async fn list_namespaces(client: Client) -> Result<Vec<String>, ListError> {
     let api: Api<Namespace> = Api::all(client);
     list_all_pages(api, ListParams::default(), |object| object.metadata.name).await
@@ -356,7 +389,7 @@ async fn list_pools(
     Ok(vec![Event::PoolsChanged(found.into_iter().next())])
 }
 
-/// Returns the addresses of nodes and the control plane, and a message for each source that could not be read.
+/// Returns the addresses of the control plane, and a message for each source that could not be read.
 async fn list_reserved_addresses(
     client: Client,
     leases: &[ObjectKey],
@@ -364,7 +397,6 @@ async fn list_reserved_addresses(
     let system = "kube-system";
     let all = ListParams::default;
     let found = tokio::join!(
-        list_all_pages(Api::all(client.clone()), all(), node_addresses),
         list_all_pages(
             Api::namespaced(client.clone(), "default"),
             all().labels(API_SERVERS_SELECTOR),
@@ -373,12 +405,11 @@ async fn list_reserved_addresses(
         join_all(leases.iter().map(|lease| list_control_plane_vips(client.clone(), lease))),
         resolve_kubeadm_endpoint(Api::namespaced(client.clone(), system)),
     );
-    let (nodes, servers, of_leases, endpoint_addresses) = found;
+    let (servers, of_leases, endpoint_addresses) = found;
     let mut notes = Vec::new();
     let consequence = ", so its reserved addresses are unknown";
     let mut by_owner: Vec<(Reserver, BTreeSet<Vip>)> =
-        unwrap_or_add_note(nodes, &Source::Nodes, consequence, &mut notes);
-    by_owner.extend(unwrap_or_add_note(servers, &Source::ApiServers, consequence, &mut notes));
+        unwrap_or_add_note(servers, &Source::ApiServers, consequence, &mut notes);
     let vips = leases.iter().zip(of_leases).flat_map(|(lease, read)| {
         unwrap_or_add_note(read, &format!("the Lease {lease}"), consequence, &mut notes)
     });

@@ -164,12 +164,18 @@ async fn policy_refuses_common_mistakes_in_every_style() -> Result<()> {
 }
 
 #[tokio::test]
-async fn policy_accepts_all_that_the_parser_accepts() -> Result<()> {
+async fn policy_accepts_unusual_yaml() -> Result<()> {
     let guarded = Guarded::start().await?;
     for (key, value) in UNUSUAL {
         assert_eq!(parser(data(key, value)), Ok(()), "{value:?}");
         assert_eq!(guarded.says(&data(key, value)).await?, None, "{value:?}");
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn policy_accepts_all_random_values_that_the_parser_accepts() -> Result<()> {
+    let guarded = Guarded::start().await?;
     // One request judges many values, since any of them would get it refused.
     let mut accepted = 0;
     for seed in 0..60 {

@@ -34,7 +34,7 @@ async fn command_reports_all_errors_at_once_and_exits_with_2() -> Result<()> {
             assert!(ended.stderr.contains(part), "{part} is missing: {ended:?}");
         }
     }
-    let ended = ask(&["check"]).await?;
+    let ended = ask(&["check", "--offline"]).await?;
     assert_eq!(
         (code(&ended), ended.stderr.contains("-f is required")),
         (Some(2), true),
@@ -126,6 +126,9 @@ async fn pools_fails_and_check_works_without_cluster() -> Result<()> {
     let ended = ask(&["check", "-f", &file.path().to_string_lossy()]).await?;
     assert_eq!(code(&ended), Some(0), "{ended:?}");
     assert!(ended.stderr.starts_with("cluster not checked: "), "{ended:?}");
+    let ended = ask(&["check"]).await?;
+    assert_eq!(code(&ended), Some(2), "{ended:?}");
+    assert!(ended.stderr.contains("cannot check the ConfigMap kube-system/kubevip"), "{ended:?}");
     Ok(())
 }
 

@@ -1,3 +1,4 @@
+mod announcements;
 mod cluster;
 
 use crate::check_config_map::{Finding, Rule, Severity, validate};

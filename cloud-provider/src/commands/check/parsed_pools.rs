@@ -1,8 +1,9 @@
 //! The valid pools of a ConfigMap as the provider understands them, for the output of `check`.
 
+use super::nodes::NodeList;
+use ipam::announcing_nodes::AnnouncingNodes;
 use serde::Serialize;
 use shared::cli::format_table;
-use std::collections::BTreeMap;
 use types::address::Family;
 use types::pools::{Pool, PoolAnnouncement, Pools, Supply, vip_from_number};
 
@@ -19,13 +20,27 @@ pub(super) struct ParsedPool {
     priority: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     announcement: Option<String>,
+    /// The nodes that may announce it; `None` if the nodes were not read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nodes: Option<NodeList>,
+    /// Those of them that come first; `None` also if the pool prefers none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preferred_nodes: Option<NodeList>,
 }
 
 /// Returns the valid pools, ordered by key.
-pub(super) fn parse_pools(data: &BTreeMap<String, String>) -> Vec<ParsedPool> {
-    let pools = Pools::parse(data);
+pub(super) fn parse_pools(pools: &Pools, nodes: Option<&AnnouncingNodes<'_>>) -> Vec<ParsedPool> {
+    let by_settings = PoolAnnouncement::default();
     let mut parsed = Vec::new();
     for pool in pools.valid() {
+        let announcement = pool.announcement.as_ref().unwrap_or(&by_settings);
+        let announcing = nodes.map(|nodes| nodes.of_pool(announcement));
+        let mut preferred = None;
+        if let Some((nodes, announcing)) = nodes.zip(announcing.as_ref())
+            && !announcement.preferred_nodes.is_empty()
+        {
+            preferred = Some(&nodes.selected(&announcement.preferred_nodes) & announcing);
+        }
         parsed.push(ParsedPool {
             pool: pool.key.clone(),
             addresses: pool.families().flat_map(|family| ranges(pool, family)).collect(),
@@ -34,6 +49,8 @@ pub(super) fn parse_pools(data: &BTreeMap<String, String>) -> Vec<ParsedPool> {
             services: pool.rules.services.iter().map(ToString::to_string).collect(),
             priority: pool.rules.priority,
             announcement: pool.announcement.as_ref().map(PoolAnnouncement::describe),
+            nodes: announcing.as_ref().map(NodeList::new),
+            preferred_nodes: preferred.as_ref().map(NodeList::new),
         });
     }
     parsed
@@ -83,6 +100,18 @@ pub(super) fn announcement_table(pools: &[ParsedPool]) -> Option<String> {
         return None;
     }
     Some(format_table(["POOL", "ANNOUNCEMENT"], &rows))
+}
+
+/// Returns the table of the nodes that may announce each pool, if the nodes were read.
+pub(super) fn node_table(pools: &[ParsedPool]) -> Option<String> {
+    let mut rows = Vec::new();
+    for pool in pools {
+        let preferred = pool.preferred_nodes.as_ref().map(NodeList::cell).unwrap_or_default();
+        rows.push([pool.pool.clone(), pool.nodes.as_ref()?.cell(), preferred]);
+    }
+    let has_preferred = pools.iter().any(|pool| pool.preferred_nodes.is_some());
+    let last_column = if has_preferred { "PREFERRED" } else { "" };
+    Some(format_table(["POOL", "NODES", last_column], &rows))
 }
 
 fn pool_row(pool: &ParsedPool) -> [String; 6] {

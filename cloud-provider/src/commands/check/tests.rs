@@ -1,4 +1,5 @@
 use super::*;
+use types::labels::Labels;
 
 const GOOD: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: kubevip, namespace: kube-system}\ndata: {cidr-global: 192.0.2.1}\n";
 
@@ -258,4 +259,17 @@ fn file_beyond_a_limit_is_not_called_invalid() {
     let deep = format!("{}{}", "[".repeat(200), "]".repeat(200));
     let message = parsed(&[&deep]).findings[0].to_string();
     assert!(message.starts_with("0.yaml has too many values, aliases or levels"), "{message}");
+}
+
+#[test]
+fn output_is_bounded_with_1000_nodes() {
+    let node = |number: usize| (format!("n{number:04}"), Labels::of_node([("rack", "a")]));
+    let snapshot = Snapshot { nodes: Some((0..1_000).map(node).collect()), ..Snapshot::default() };
+    let config_map = parsed(&[&with_named_pool("'{addresses: 192.0.2.1, nodes: rack=a}'")]);
+    let result = CheckResult::from_config_map(config_map, Some(snapshot), Vec::new());
+    let text = result.text();
+    assert!(text.contains("pool-dmz   n0000,n0001,n0002,n0003,n0004 and 995 more\n"), "{text}");
+    let json: Value = serde_json::from_str(&result.json()).unwrap();
+    assert_eq!(json["pools"][0]["nodes"]["count"], 1_000);
+    assert_eq!(json["pools"][0]["nodes"]["names"].as_array().unwrap().len(), 100);
 }

@@ -26,6 +26,8 @@ pub(super) fn parse_fields(text: &str, example: &str) -> Result<Map<String, Valu
     let options = serde_saphyr::options! {
         // Aliases can make a short text expand to a huge value.
         budget: serde_saphyr::budget! { max_depth: MAX_POOL_DEPTH, max_aliases: 0 },
+        // Otherwise more than 32 lines of comments before a list are an error.
+        emit_comments: false,
         // `no` and `on` are valid names of namespaces.
         strict_booleans: true,
         // Without quotes the selector `!legacy` is a tag, and dropping it would open the pool.

@@ -177,3 +177,10 @@ proptest! {
         prop_assert_eq!(keys_with(&pools, "192.0.2.20"), ["pool-lab"]);
     }
 }
+
+#[test]
+fn list_may_follow_many_lines_of_comments() {
+    let value = format!("addresses:\n{}  - 192.0.2.1\n", "  # - 192.0.2.2\n".repeat(100));
+    let pools = Pools::parse(&[("pool-lan".to_owned(), value)].into());
+    assert_eq!(pools.faults().next(), None);
+}
