@@ -28,7 +28,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-pub use crate::pools::announcement::{Aggregation, AnnounceMode, PoolAnnouncement, PoolInterface};
+pub use crate::pools::announcement::{
+    Aggregation, AnnounceMode, PREFER_SUBNET, PoolAnnouncement, PoolInterface,
+};
 pub use crate::pools::named::PoolRules;
 pub use crate::pools::peer::{
     NamedPeer, PASSWORD_DIRECTORY, PASSWORD_SECRET, PEER_PREFIX, PeerAddress, PeerBfd, PeerRole,

@@ -70,12 +70,14 @@ impl fmt::Display for InterfaceChoice {
             Self::Subnet(subnet) => write!(f, "@{subnet}"),
             // Not its fields: nodes see an edit at different times, and must agree on the name meanwhile.
             Self::Pool(pool, inner) => write!(f, "@pool:{}{inner}", pool.name),
-            // With "auto", the inner selection differs between nodes with and without the subnet.
-            Self::InSubnet(inner, subnet, SubnetScope::Any) => match inner.pool() {
-                Some(pool) => write!(f, "@pool:{}@auto:{subnet}", pool.name),
-                None => write!(f, "@auto:{subnet}"),
+            // Chosen by subnet, the inner selection differs between nodes with and without the subnet.
+            Self::InSubnet(inner, subnet, scope) => match inner.pool() {
+                Some(pool) if *scope == SubnetScope::Any || preferred_by_subnet(pool).is_some() => {
+                    write!(f, "@pool:{}@auto:{subnet}", pool.name)
+                }
+                None if *scope == SubnetScope::Any => write!(f, "@auto:{subnet}"),
+                Some(_) | None => write!(f, "{inner}@in:{subnet}"),
             },
-            Self::InSubnet(inner, subnet, _) => write!(f, "{inner}@in:{subnet}"),
         }
     }
 }
@@ -84,12 +86,13 @@ impl fmt::Display for InterfaceChoice {
 pub(crate) struct InterfaceResolver<'a> {
     state: &'a State,
     config: &'a Config,
-    subnets: BTreeMap<IpNet, &'a InterfaceName>,
+    /// The interfaces that have each subnet.
+    subnets: BTreeMap<IpNet, Vec<&'a InterfaceName>>,
 }
 
 impl<'a> InterfaceResolver<'a> {
     pub(crate) fn new(state: &'a State, config: &'a Config) -> Self {
-        let mut subnets = BTreeMap::new();
+        let mut subnets: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for address in
             state.network.other_addresses().iter().chain(state.network.missing_addresses())
         {
@@ -98,7 +101,7 @@ impl<'a> InterfaceResolver<'a> {
                 && state.network.interface(&address.interface).is_some_and(is_usable)
                 && let Ok(subnet) = IpNet::new(address.ip, address.prefix_len)
             {
-                subnets.entry(subnet.trunc()).or_insert(&address.interface);
+                subnets.entry(subnet.trunc()).or_default().push(&address.interface);
             }
         }
         Self { state, config, subnets }
@@ -113,9 +116,13 @@ impl<'a> InterfaceResolver<'a> {
         vips: &[Vip],
     ) -> InterfaceChoice {
         let choice = match announcement.pool_with_interface() {
-            Some(pool) if is_by_subnet(pool) => self.choice_by_subnet(vips),
+            Some(pool) => match &pool.announcement.interface {
+                Some(PoolInterface::Auto) => self.choice_by_subnet(vips, &[]),
+                Some(PoolInterface::PreferSubnet(names)) => self.choice_by_subnet(vips, names),
+                Some(PoolInterface::FirstOf(_)) | None => InterfaceChoice::Default,
+            },
             None if announcement.layer2 => self.choice_by_annotation(annotation, vips),
-            Some(_) | None => InterfaceChoice::Default,
+            None => InterfaceChoice::Default,
         };
         match &announcement.pool {
             Some(pool) => InterfaceChoice::Pool(Arc::clone(pool), Box::new(choice)),
@@ -155,7 +162,10 @@ impl<'a> InterfaceResolver<'a> {
     ) -> SubnetScope {
         if let Some(pool) = announcement.pool_with_interface() {
             return match (&pool.announcement.interface, pool.announcement.vlan) {
-                (Some(PoolInterface::FirstOf(names)), None) => {
+                (
+                    Some(PoolInterface::FirstOf(names) | PoolInterface::PreferSubnet(names)),
+                    None,
+                ) if !names.is_empty() => {
                     SubnetScope::Named(names.iter().cloned().map(InterfaceName).collect())
                 }
                 (Some(PoolInterface::FirstOf(names)), Some(id)) => {
@@ -176,15 +186,16 @@ impl<'a> InterfaceResolver<'a> {
         }
     }
 
-    fn choice_by_subnet(&self, vips: &[Vip]) -> InterfaceChoice {
-        let subnet = vips.iter().find_map(|vip| self.smallest_subnet(*vip));
+    /// Only the subnets of the interfaces `names` count; without names, all.
+    fn choice_by_subnet(&self, vips: &[Vip], names: &[String]) -> InterfaceChoice {
+        let subnet = vips.iter().find_map(|vip| self.smallest_subnet(*vip, names));
         subnet.map_or(InterfaceChoice::Default, InterfaceChoice::Subnet)
     }
 
     fn choice_by_annotation(&self, annotation: Option<&str>, vips: &[Vip]) -> InterfaceChoice {
         match annotation.map(str::trim) {
-            Some("auto") => self.choice_by_subnet(vips),
-            None | Some("") if self.config.interface_by_subnet => self.choice_by_subnet(vips),
+            Some("auto") => self.choice_by_subnet(vips, &[]),
+            None | Some("") if self.config.interface_by_subnet => self.choice_by_subnet(vips, &[]),
             None | Some("") => InterfaceChoice::Default,
             Some(name) => self.choice_for_name(InterfaceName(name.to_owned())),
         }
@@ -202,13 +213,24 @@ impl<'a> InterfaceResolver<'a> {
 
     /// Returns the interface on which `vip` is a neighbor.
     pub(crate) fn interface_of_subnet(&self, vip: Vip) -> Option<&'a Interface> {
-        self.state.network.interface(self.subnets.get(&self.smallest_subnet(vip)?)?)
+        self.state.network.interface(self.name_with_subnet(self.smallest_subnet(vip, &[])?, &[])?)
     }
 
-    /// Returns the smallest subnet that contains `vip`.
-    fn smallest_subnet(&self, vip: Vip) -> Option<IpNet> {
-        let containing = self.subnets.keys().filter(|subnet| subnet.contains(&vip.ip()));
-        containing.max_by_key(|subnet| subnet.prefix_len()).copied()
+    /// Returns the smallest subnet that contains `vip`, on one of the interfaces `names`; without names, on any.
+    fn smallest_subnet(&self, vip: Vip, names: &[String]) -> Option<IpNet> {
+        let containing = self.subnets.keys().copied().filter(|subnet| {
+            subnet.contains(&vip.ip()) && self.name_with_subnet(*subnet, names).is_some()
+        });
+        containing.max_by_key(IpNet::prefix_len)
+    }
+
+    /// Returns the first of the interfaces `names` that has `subnet`; without names, of all.
+    fn name_with_subnet(&self, subnet: IpNet, names: &[String]) -> Option<&'a InterfaceName> {
+        let interfaces = self.subnets.get(&subnet)?;
+        if names.is_empty() {
+            return interfaces.first().copied();
+        }
+        names.iter().find_map(|name| interfaces.iter().copied().find(|own| own.0 == *name))
     }
 
     /// Returns the interface of this node for a selection.
@@ -230,7 +252,7 @@ impl<'a> InterfaceResolver<'a> {
             InterfaceChoice::Pool(pool, inner) => return self.interface_in_pool(pool, inner),
             InterfaceChoice::Named(name) => (name, NodeError::RequestedInterfaceMissing),
             InterfaceChoice::Subnet(subnet) => {
-                let interface = self.subnets.get(subnet).copied();
+                let interface = self.name_with_subnet(*subnet, &[]);
                 (interface.ok_or(NodeError::NoDefaultRoute)?, NodeError::InterfaceMissing)
             }
         };
@@ -254,6 +276,12 @@ impl<'a> InterfaceResolver<'a> {
                 _ => Err(pool_interface_missing(pool)),
             };
         }
+        if let Some(names) = preferred_by_subnet(pool)
+            && let InterfaceChoice::Subnet(subnet) = inner
+            && let Some(name) = self.name_with_subnet(*subnet, names)
+        {
+            return self.usable_interface(name, NodeError::InterfaceMissing);
+        }
         let parent = self.pool_parent(pool)?;
         let Some(id) = pool.announcement.vlan else { return Ok(parent) };
         let vlan = self.state.network.interface(&vlan_interface_name(&parent.name, id));
@@ -267,9 +295,12 @@ impl<'a> InterfaceResolver<'a> {
     pub(crate) fn pool_parent(&self, pool: &AnnouncedPool) -> Result<&'a Interface, NodeError> {
         let name = match &pool.announcement.interface {
             None => return self.interface(&InterfaceChoice::Default),
+            Some(PoolInterface::PreferSubnet(names)) if names.is_empty() => {
+                return self.interface(&InterfaceChoice::Default);
+            }
             Some(PoolInterface::Auto) => self.name_by_subnet_of(pool).cloned(),
             // Also one that is down: the next in the list may be on another network on this node.
-            Some(PoolInterface::FirstOf(names)) => {
+            Some(PoolInterface::FirstOf(names) | PoolInterface::PreferSubnet(names)) => {
                 let mut names = names.iter().cloned().map(InterfaceName);
                 names.find(|name| self.state.network.interface(name).is_some())
             }
@@ -284,7 +315,7 @@ impl<'a> InterfaceResolver<'a> {
             |subnet: &&IpNet| pool.prefixes.iter().any(|prefix| subnet.contains(&prefix.addr()));
         let subnet =
             self.subnets.keys().filter(has_addresses).max_by_key(|subnet| subnet.prefix_len())?;
-        self.subnets.get(subnet).copied()
+        self.name_with_subnet(*subnet, &[])
     }
 
     /// Returns whether a problem with the interface of `choice` concerns this node. A pool need not be on all nodes.
@@ -354,6 +385,14 @@ const fn is_by_subnet(pool: &AnnouncedPool) -> bool {
     matches!(pool.announcement.interface, Some(PoolInterface::Auto))
 }
 
+/// Returns the names after `prefer-subnet`, if `pool` has that.
+fn preferred_by_subnet(pool: &AnnouncedPool) -> Option<&[String]> {
+    match &pool.announcement.interface {
+        Some(PoolInterface::PreferSubnet(names)) => Some(names),
+        _ => None,
+    }
+}
+
 fn pool_interface_missing(pool: &AnnouncedPool) -> NodeError {
     NodeError::PoolInterfaceMissing { pool: pool.name.clone(), interface: describe_interface(pool) }
 }
@@ -363,7 +402,12 @@ pub(crate) fn describe_interface(pool: &AnnouncedPool) -> String {
     let parent = match &pool.announcement.interface {
         None => "the interface for Services".to_owned(),
         Some(PoolInterface::Auto) => "an interface in the subnet of the address".to_owned(),
-        Some(PoolInterface::FirstOf(names)) => format!("the interface {}", names.join(" or ")),
+        Some(PoolInterface::PreferSubnet(names)) if names.is_empty() => {
+            "an interface in the subnet of the address or the interface for Services".to_owned()
+        }
+        Some(PoolInterface::FirstOf(names) | PoolInterface::PreferSubnet(names)) => {
+            format!("the interface {}", names.join(" or "))
+        }
     };
     match pool.announcement.vlan {
         Some(id) => format!("VLAN {id} on {parent}"),

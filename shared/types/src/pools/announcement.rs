@@ -49,6 +49,10 @@ impl fmt::Display for AnnounceMode {
     }
 }
 
+/// The word for [`PoolInterface::PreferSubnet`]. 0.4.0 takes it for the name of an interface that no
+/// node has, so the pool stays valid there, and the names after it apply.
+pub const PREFER_SUBNET: &str = "prefer-subnet";
+
 /// The interface of a pool.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PoolInterface {
@@ -56,6 +60,9 @@ pub enum PoolInterface {
     Auto,
     /// The first of these that a node has. There is at least one, and all are valid names.
     FirstOf(Vec<String>),
+    /// The one of these that has the subnet of the address, else the first that a node has. Without
+    /// names: any that has the subnet, else the interface for Services.
+    PreferSubnet(Vec<String>),
 }
 
 /// Lengths of the prefixes that BGP advertises instead of single addresses.
@@ -90,7 +97,7 @@ pub struct PoolAnnouncement {
     pub preferred_nodes: Vec<Selector>,
     /// The interface, or with `vlan` its parent.
     pub interface: Option<PoolInterface>,
-    /// VLAN ID. Never set together with [`PoolInterface::Auto`].
+    /// VLAN ID. Never set together with an interface that is chosen by its subnet.
     pub vlan: Option<u16>,
     /// The router for return traffic, with the prefix length of its subnet; at most one for each family.
     pub gateways: Vec<IpNet>,
@@ -138,6 +145,14 @@ impl PoolAnnouncement {
             return Err("vlan: interface auto cannot be the parent of a VLAN; name the interface"
                 .to_owned());
         }
+        // Both are for a network in which nodes need no address, so no subnet shows its interface.
+        let has_own_network = announcement.vlan.is_some() || !announcement.gateways.is_empty();
+        if has_own_network && matches!(announcement.interface, Some(PoolInterface::PreferSubnet(_)))
+        {
+            return Err(format!(
+                "interface: {PREFER_SUBNET} does not work with vlan or gateway; name the interface instead"
+            ));
+        }
         if announcement == Self::default() {
             return Ok(None);
         }
@@ -150,6 +165,12 @@ impl PoolAnnouncement {
         let interface = match &self.interface {
             Some(PoolInterface::Auto) => "auto".to_owned(),
             Some(PoolInterface::FirstOf(names)) => names.join(" or "),
+            Some(PoolInterface::PreferSubnet(names)) if names.is_empty() => {
+                PREFER_SUBNET.to_owned()
+            }
+            Some(PoolInterface::PreferSubnet(names)) => {
+                format!("{PREFER_SUBNET} of {}", names.join(" or "))
+            }
             None => String::new(),
         };
         let mut communities = texts(&self.attributes.communities);
@@ -188,15 +209,20 @@ fn parse_mode(value: &Value) -> Result<AnnounceMode, String> {
 }
 
 fn parse_interface(value: &Value) -> Result<PoolInterface, String> {
-    let names = parse_words(value)?;
+    let mut names = parse_words(value)?;
     if names == ["auto"] {
         return Ok(PoolInterface::Auto);
     }
+    let prefers_subnet = names.iter().any(|name| name == PREFER_SUBNET);
+    names.retain(|name| name != PREFER_SUBNET);
     for name in &names {
         if name == "auto" {
             return Err("auto cannot be part of a list; write either auto or names".to_owned());
         }
         check_interface_name(name)?;
+    }
+    if prefers_subnet {
+        return Ok(PoolInterface::PreferSubnet(names));
     }
     Ok(PoolInterface::FirstOf(names))
 }
