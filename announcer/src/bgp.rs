@@ -16,6 +16,7 @@ pub mod listener;
 pub mod metrics;
 mod passwords;
 pub mod peer;
+mod peer_bfd;
 pub mod socket;
 pub mod socket_options;
 pub mod status;

@@ -5,6 +5,7 @@ use announcer::admin::address_metrics::AddressMetrics;
 use announcer::balancer::metrics::BalancerMetrics;
 use announcer::bfd::BfdMetrics;
 use announcer::bgp::metrics::{BgpMetrics, PeerMetrics};
+use announcer::bgp::status::BfdStatus;
 use announcer::cloud::CloudMetrics;
 use announcer::config::{self, Environment};
 use announcer::controller::metrics::ControllerMetrics;
@@ -49,6 +50,7 @@ fn peer() -> PeerConfig {
         next_hops: NextHops::default(),
         hold_time: Duration::from_secs(30),
         keepalive: Duration::from_secs(10),
+        is_off_link: false,
     }
 }
 
@@ -98,7 +100,8 @@ fn documentation_has_every_metric() {
         unowned: vec![address],
     });
     vips.fences.set(&InterfaceName("eth0".to_owned()), true);
-    let _peer = PeerMetrics::new(&bgp, &peer());
+    let peer_metrics = PeerMetrics::new(&bgp, &peer());
+    peer_metrics.set_bfd(Some(BfdStatus::Up));
     let frontend = Frontend { protocol: Protocol::Tcp, port: 8443 };
     balancer.set_accepting([(frontend, "API servers", true)]);
     balancer.refused_counter(frontend, Refusal::ALL[0]).inc();
@@ -154,6 +157,7 @@ fn lease_of_a_deleted_service_loses_its_series() {
 fn removed_bgp_peer_loses_its_series() {
     let mut registry = Registry::default();
     let metrics = PeerMetrics::new(&BgpMetrics::register(&mut registry), &peer());
+    metrics.set_bfd(Some(BfdStatus::Down));
     assert!(!series_of(&registry, "192.0.2.1").is_empty());
     drop(metrics);
     assert_eq!(series_of(&registry, "192.0.2.1"), [""; 0]);

@@ -4,6 +4,7 @@
 #![expect(clippy::indexing_slicing, reason = "what a JSON value lacks is null")]
 
 mod control_plane;
+mod distant_peers;
 mod ecmp;
 pub(crate) mod fixture;
 mod interop_cases;

@@ -75,6 +75,7 @@ pub fn neighbor(name: PeerName, own: AsNumber, theirs: AsNumber) -> PeerConfig {
         next_hops: NextHops::default(),
         hold_time: Duration::from_secs(30),
         keepalive: Duration::from_secs(10),
+        is_off_link: false,
     }
 }
 

@@ -53,6 +53,8 @@ pub struct Facts {
     pub process: ProcessState,
     /// Its status, if it answers.
     pub status: Option<Status>,
+    /// Whether its BFD is up, for each BGP peer with BFD and an established session.
+    pub bfd_is_up: BTreeMap<String, bool>,
     /// The API server; `None` outside a cluster.
     pub api: Option<ApiFacts>,
     /// What was heard on each interface.

@@ -6,6 +6,7 @@ use announcer_core::bgp::session_status::{CloseReason, SessionParams};
 use announcer_core::model::bgp_peer::PeerConfig;
 use shared::events::{EventRecorder, EventRequest, Severity, Subject};
 use std::fmt;
+use std::io;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use types::kubernetes::NodeName;
@@ -66,7 +67,7 @@ fn log_event(config: &PeerConfig, event: &SessionEvent) {
             tracing::warn!(%peer, %reason, "cannot establish BGP session, retrying");
         }
         SessionEvent::GracefulRestartDisabled => {
-            tracing::info!(%peer, "graceful restart is off because BFD is on: the peer drops the routes of this node as soon as BFD fails");
+            tracing::info!(%peer, "graceful restart is off because BFD is configured");
         }
         SessionEvent::RoutesNotAdvertised { count, example, reason: why } => {
             tracing::warn!(%peer, count, %example, reason = %why, "cannot advertise all prefixes to BGP peer");
@@ -127,7 +128,7 @@ fn event_message(config: &PeerConfig, event: &SessionEvent) -> String {
             format!("{peer}: cannot establish session: {}", CloseReasonText(config, close_reason))
         }
         SessionEvent::GracefulRestartDisabled => format!(
-            "{peer}: BFD is on, so graceful restart is off: the peer drops the routes of this node as soon as BFD fails"
+            "{peer}: graceful restart is off because BFD is configured; \"kube-vip bgp\" shows the state of BFD"
         ),
         SessionEvent::RoutesNotAdvertised { count, example, reason: why } => {
             format!("{peer}: {count} prefixes cannot be advertised, for example {example}: {why}")
@@ -168,7 +169,17 @@ impl fmt::Display for CloseReasonText<'_> {
 
 /// Returns a hint on the most common cause; empty where the error is clear by itself.
 fn close_reason_hint(config: &PeerConfig, close_reason: &CloseReason) -> &'static str {
+    // Without the option, eBGP is sent with a TTL of 1. The first router drops it, and its
+    // ICMP error reads as if there were no route.
+    let needs_multihop = config.seems_multihop() && !config.is_internal();
+    let host_unreachable = io::Error::from_raw_os_error(libc::EHOSTUNREACH).to_string();
     match close_reason {
+        CloseReason::ConnectionLost(error) if needs_multihop && *error == host_unreachable => {
+            "the peer is in no subnet of this node; if it is behind a router, set multihop: true"
+        }
+        CloseReason::ConnectTimeout if needs_multihop => {
+            "the peer is in no subnet of this node; if it is behind a router, set multihop: true, else check its firewall and any password"
+        }
         CloseReason::NotificationReceived(received)
             if received.error_code == ErrorCode::BAD_PEER_AS =>
         {
@@ -195,7 +206,7 @@ pub(super) mod tests {
     use super::*;
     use announcer_core::bgp::notification::Notification;
     use announcer_core::model::bgp_peer::{
-        NextHops, PeerName, PeerOptions, RouterId, UpdateSource,
+        MULTIHOP_DISTANCE, NextHops, PeerName, PeerOptions, RouterId, UpdateSource,
     };
     use std::net::Ipv4Addr;
     use std::time::Duration;
@@ -212,11 +223,29 @@ pub(super) mod tests {
             next_hops: NextHops::default(),
             hold_time: Duration::from_secs(30),
             keepalive: Duration::from_secs(10),
+            is_off_link: false,
         }
     }
 
     fn sent(config: &PeerConfig, close_reason: CloseReason) -> String {
         event_message(config, &SessionEvent::NotEstablished(close_reason))
+    }
+
+    #[test]
+    fn multihop_is_suggested_only_for_an_unreachable_external_peer_outside_all_subnets() {
+        let error =
+            |code| CloseReason::ConnectionLost(io::Error::from_raw_os_error(code).to_string());
+        let distant = PeerConfig { is_off_link: true, ..peer() };
+        let internal = PeerConfig { local_as: AsNumber(65_000), ..distant.clone() };
+        let mut multihop = distant.clone();
+        multihop.options.distance = MULTIHOP_DISTANCE;
+        for reason in [error(libc::EHOSTUNREACH), CloseReason::ConnectTimeout] {
+            assert!(sent(&distant, reason.clone()).contains("multihop: true"));
+            for config in [&peer(), &internal, &multihop] {
+                assert!(!sent(config, reason.clone()).contains("multihop"), "{config:?}");
+            }
+        }
+        assert!(!sent(&distant, error(libc::ECONNREFUSED)).contains("multihop"));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Metrics of BGP sessions. The label `peer` has the format of kube-vip: `192.0.2.1:179`.
 
+use crate::bgp::status::BfdStatus;
 use announcer_core::bgp::session_status::{
     CloseReason, MessageCounts, SessionState, SessionStatus,
 };
@@ -38,6 +39,7 @@ pub struct BgpMetrics {
     received_prefixes: Family<PeerLabel, Gauge>,
     sent: Family<MessageLabels, Counter>,
     received: Family<MessageLabels, Counter>,
+    bfd_up: Family<PeerLabel, Gauge>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -78,6 +80,7 @@ impl BgpMetrics {
             received_prefixes,
             sent,
             received,
+            bfd_up,
         } = metrics.clone();
         registry.register(
             "manager_bgp_session_info",
@@ -123,6 +126,11 @@ impl BgpMetrics {
         );
         registry.register("bgp_messages_sent", "Messages sent to a peer", sent);
         registry.register("bgp_messages_received", "Messages received from a peer", received);
+        registry.register(
+            "bfd_session_up",
+            "1 while BFD with a peer is up, else 0; only for peers with BFD",
+            bfd_up,
+        );
         metrics
     }
 }
@@ -173,7 +181,18 @@ impl PeerMetrics {
         new.update_messages(&metrics.sent, &sent, &sent);
         new.update_messages(&metrics.received, &received, &received);
         new.update_state(SessionState::Idle, &label);
+        new.set_bfd(config.options.bfd.map(|_| BfdStatus::Down));
         new
+    }
+
+    /// Sets the state of BFD; `None` removes its series.
+    pub fn set_bfd(&self, status: Option<BfdStatus>) {
+        let label = PeerLabel { peer: self.peer.clone() };
+        if let Some(status) = status {
+            self.metrics.bfd_up.get_or_create(&label).set(i64::from(status == BfdStatus::Up));
+        } else {
+            self.metrics.bfd_up.remove(&label);
+        }
     }
 
     /// Updates the series from a session report.
@@ -247,6 +266,7 @@ impl Drop for PeerMetrics {
         let metrics = &self.metrics;
         for family in [
             &metrics.since,
+            &metrics.bfd_up,
             &metrics.advertised_prefixes,
             &metrics.unadvertised_prefixes,
             &metrics.received_prefixes,

@@ -1,11 +1,12 @@
 //! Task of one BGP peer, which runs one session after another, as its configuration changes.
 
-use crate::bfd::{BfdHandle, PathWatch};
+use crate::bfd::BfdHandle;
 use crate::bgp::connection::{ConnectionEvent, ConnectionEventSender, ConnectionHandle};
 use crate::bgp::events::PeerEvent;
 use crate::bgp::listener::IncomingConnection;
 use crate::bgp::metrics::PeerMetrics;
-use crate::bgp::status::PeerStatus;
+use crate::bgp::peer_bfd::PeerBfd;
+use crate::bgp::status::{BfdStatus, PeerStatus};
 use crate::bgp::{socket, unnumbered};
 use announcer_core::bfd::session::PathState;
 use announcer_core::bgp::fsm::{
@@ -189,9 +190,10 @@ impl PeerTask {
         let mut events = session.handle_input(PeerInput::DesiredRoutes(routes));
         let mut counted = None;
         while !session.has_stopped() {
-            self.queue_events(&config, events);
+            self.queue_events(&session.config, events);
             let status = session.state_machine().status();
             self.metrics.update(&status);
+            self.metrics.set_bfd(session.bfd_status());
             if status.current_state != SessionState::Established {
                 counted = None;
             } else if counted.is_none() {
@@ -205,17 +207,17 @@ impl PeerTask {
                 }
                 Some(reply) = self.status_requests_rx.recv() => {
                     // The requester may have given up.
-                    let _ = reply.send(PeerStatus::new(&config, session.state_machine(), self.context.clock.now()));
+                    let _ = reply.send(session.status());
                     Vec::new()
                 }
                 changed = self.desired_rx.changed() => {
                     // The handle was dropped without a stop request.
                     if changed.is_err() { return }
-                    session.handle_input(input_for(&config, &self.desired_rx.borrow_and_update()))
+                    session.follow(&self.desired_rx.borrow_and_update())
                 }
             };
         }
-        self.queue_events(&config, events);
+        self.queue_events(&session.config, events);
         session.wait_for_closing_connections().await;
         self.context.predecessor = PreviousSpeaker::Reconfigured;
     }
@@ -228,18 +230,6 @@ impl PeerTask {
                 .events_tx
                 .try_send(PeerEvent { config: Arc::clone(config), event: events });
         }
-    }
-}
-
-/// Returns the input that leads the session with `config` to the desired one.
-fn input_for(config: &PeerConfig, desired: &DesiredSession) -> PeerInput {
-    match &desired.stop {
-        Some(stop) => PeerInput::Shutdown(stop.clone()),
-        None if *desired.config == *config => PeerInput::DesiredRoutes(desired.routes.clone()),
-        None => PeerInput::Shutdown(ShutdownRequest {
-            reason: ShutdownReason::Reconfigured,
-            drain: Duration::ZERO,
-        }),
     }
 }
 
@@ -261,8 +251,8 @@ pub(crate) struct SessionDriver {
     connection_events_rx: mpsc::Receiver<ConnectionEvent>,
     arp_budget: ArpBudget,
     bfd: BfdHandle,
-    /// BFD state of the path to the peer, with its two addresses.
-    path_watch: Option<([IpAddr; 2], PathWatch)>,
+    /// Starts with the first connection.
+    peer_bfd: Option<PeerBfd>,
     is_stopped: bool,
 }
 
@@ -281,7 +271,7 @@ impl SessionDriver {
             connection_events_rx,
             arp_budget,
             bfd,
-            path_watch: None,
+            peer_bfd: None,
             is_stopped: false,
         }
     }
@@ -289,6 +279,33 @@ impl SessionDriver {
     /// Returns the state machine.
     const fn state_machine(&self) -> &PeerFsm {
         &self.state_machine
+    }
+
+    fn status(&self) -> PeerStatus {
+        PeerStatus::new(&self.config, &self.state_machine, self.bfd_status(), self.clock.now())
+    }
+
+    /// Returns `None` if BFD is not configured.
+    fn bfd_status(&self) -> Option<BfdStatus> {
+        self.config.options.bfd?;
+        let is_up = self.peer_bfd.as_ref().is_some_and(PeerBfd::is_up);
+        Some(if is_up { BfdStatus::Up } else { BfdStatus::Down })
+    }
+
+    /// Leads the session to the `desired` one.
+    fn follow(&mut self, desired: &DesiredSession) -> Vec<SessionEvent> {
+        let input = match &desired.stop {
+            Some(stop) => PeerInput::Shutdown(stop.clone()),
+            None if desired.config.is_same_session(&self.config) => {
+                self.config = Arc::clone(&desired.config);
+                PeerInput::DesiredRoutes(desired.routes.clone())
+            }
+            None => PeerInput::Shutdown(ShutdownRequest {
+                reason: ShutdownReason::Reconfigured,
+                drain: Duration::ZERO,
+            }),
+        };
+        self.handle_input(input)
     }
 
     /// Waits for a connection event, a BFD change or a timeout, and handles it. Cancellation safe.
@@ -301,7 +318,7 @@ impl SessionDriver {
                 }
                 self.handle_input(input.input)
             }
-            path = path_changed(&mut self.path_watch) => match path {
+            path = path_changed(&mut self.peer_bfd) => match path {
                 PathState::Up => self.handle_input(PeerInput::BfdUp),
                 PathState::Down(_) => self.handle_input(PeerInput::BfdDown),
                 PathState::Unknown => Vec::new(),
@@ -354,11 +371,8 @@ impl SessionDriver {
     /// Starts BFD between two addresses, if configured. A running BFD session for them is kept: it outlives the BGP
     /// session.
     fn start_bfd(&mut self, local: SocketAddr, remote: SocketAddr) {
-        let Some(bfd) = self.config.options.bfd else { return };
-        let addresses = [local.ip(), remote.ip()];
-        if self.path_watch.as_ref().is_none_or(|(known, _)| *known != addresses) {
-            let path_watch = self.bfd.watch(local, remote, self.config.options.distance, bfd);
-            self.path_watch = Some((addresses, path_watch));
+        if !self.peer_bfd.as_ref().is_some_and(|running| running.is_between(local, remote)) {
+            self.peer_bfd = PeerBfd::start(&self.bfd, &self.config, local, remote);
         }
     }
 
@@ -404,9 +418,9 @@ impl SessionDriver {
 }
 
 /// Waits for a change of the BFD state; never returns without BFD.
-async fn path_changed(path_watch: &mut Option<([IpAddr; 2], PathWatch)>) -> PathState {
-    match path_watch {
-        Some((_, path_watch)) => path_watch.changed().await,
+async fn path_changed(peer_bfd: &mut Option<PeerBfd>) -> PathState {
+    match peer_bfd {
+        Some(peer_bfd) => peer_bfd.changed().await,
         None => std::future::pending().await,
     }
 }

@@ -60,7 +60,7 @@ pub(super) fn configure_incoming(
 fn set_ttl_and_tos(socket: &Socket, config: &PeerConfig, peer: IpAddr) -> io::Result<()> {
     let ttl = match config.options.distance {
         // Within an AS the peer may be behind other routers (RFC 4271 section 5.1.3).
-        PeerDistance::Direct if config.options.peer_as == Some(config.local_as) => MAX_TTL,
+        PeerDistance::Direct if config.is_internal() => MAX_TTL,
         PeerDistance::Direct => 1,
         PeerDistance::Multihop(hops) => hops.max(1),
         PeerDistance::TtlSecurity(hops) => {

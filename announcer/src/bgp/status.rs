@@ -42,6 +42,9 @@ pub struct PeerStatus {
     pub hold_seconds: Option<u64>,
     /// Whether graceful restart is negotiated: the peer keeps our routes after a crash of this process.
     pub graceful_restart: bool,
+    /// State of BFD; `None` if it is not configured, and from versions before 0.5.0.
+    #[serde(default)]
+    pub bfd: Option<BfdStatus>,
     /// Number of received prefixes, which are not used; counted up to 100,000.
     #[serde(rename = "heard")]
     pub received_prefixes: usize,
@@ -58,6 +61,15 @@ pub struct PeerStatus {
     pub last_error: Option<LastError>,
     /// Adj-RIB-Out: the routes advertised to the peer.
     pub routes: Vec<AdvertisedRoute>,
+}
+
+/// State of BFD with a peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BfdStatus {
+    /// Packets arrive in both directions.
+    Up,
+    /// They never did, or no longer do.
+    Down,
 }
 
 /// Reason why a session ended or was not established.
@@ -83,8 +95,19 @@ pub struct AdvertisedRoute {
 }
 
 impl PeerStatus {
+    /// Returns whether the session is established.
+    #[must_use]
+    pub const fn is_established(&self) -> bool {
+        self.router_id.is_some()
+    }
+
     /// Returns the status of `session` with the peer of `config` at `now`.
-    pub(super) fn new(config: &PeerConfig, session: &PeerFsm, now: Time) -> Self {
+    pub(super) fn new(
+        config: &PeerConfig,
+        session: &PeerFsm,
+        bfd: Option<BfdStatus>,
+        now: Time,
+    ) -> Self {
         let report = session.status();
         let agreed = report.params.as_ref();
         let last_error = report.last_error.as_ref().map(|(at, close_reason)| LastError {
@@ -101,6 +124,7 @@ impl PeerStatus {
             established: report.established_count,
             hold_seconds: agreed.map(|agreed| agreed.hold_time.as_secs()),
             graceful_restart: agreed.is_some_and(|agreed| agreed.graceful_restart),
+            bfd,
             received_prefixes: report.received_prefixes,
             unadvertised_prefixes: report.not_advertised_prefixes,
             messages_sent: total_messages(&report.sent),
@@ -166,15 +190,25 @@ pub fn render_bgp_status(status: &BgpStatus) -> String {
     format!("{peers}\n{}", format_table(head, &routes))
 }
 
+fn peer_note(peer: &PeerStatus) -> String {
+    if let Some(error) = &peer.last_error
+        && !peer.is_established()
+    {
+        return error.reason.clone();
+    }
+    let mut notes = Vec::new();
+    match peer.bfd {
+        Some(BfdStatus::Up) => notes.push("BFD is up".to_owned()),
+        Some(BfdStatus::Down) => notes.push("BFD is down".to_owned()),
+        None => {}
+    }
+    if peer.unadvertised_prefixes > 0 {
+        notes.push(format!("{} prefixes cannot be advertised", peer.unadvertised_prefixes));
+    }
+    notes.join("; ")
+}
+
 fn peer_row(peer: &PeerStatus) -> [String; 10] {
-    let is_established = peer.router_id.is_some();
-    let note = match &peer.last_error {
-        Some(error) if !is_established => error.reason.clone(),
-        _ if peer.unadvertised_prefixes > 0 => {
-            format!("{} prefixes cannot be advertised", peer.unadvertised_prefixes)
-        }
-        _ => String::new(),
-    };
     [
         peer.peer.clone(),
         or_dash(peer.peer_as.as_ref()),
@@ -185,7 +219,7 @@ fn peer_row(peer: &PeerStatus) -> [String; 10] {
         peer.messages_sent.to_string(),
         peer.messages_received.to_string(),
         peer.established.to_string(),
-        note,
+        peer_note(peer),
     ]
 }
 
@@ -221,7 +255,7 @@ mod tests {
 
     const PRINTED: &str = "\
 PEER        AS      STATE         SINCE   PFX SENT   PFX RCVD   MSG SENT   MSG RCVD   SESSIONS   NOTE
-192.0.2.1   65000   Established   1h3m    2          0          402        399        1
+192.0.2.1   65000   Established   1h3m    2          0          402        399        1          BFD is up
 192.0.2.2   65000   Active        8s      0          0          12         9          3          received notification: cease, administrative shutdown (6/2): \"maintenance\"
 
 PREFIX            PEER        NEXT HOP   LOCAL-PREF   MED   PREPEND   COMMUNITIES
@@ -240,6 +274,7 @@ PREFIX            PEER        NEXT HOP   LOCAL-PREF   MED   PREPEND   COMMUNITIE
             established: 3,
             hold_seconds: None,
             graceful_restart: false,
+            bfd: None,
             received_prefixes: 0,
             unadvertised_prefixes: 0,
             messages_sent: 12,
@@ -260,6 +295,7 @@ PREFIX            PEER        NEXT HOP   LOCAL-PREF   MED   PREPEND   COMMUNITIE
         let established_peer = PeerStatus {
             router_id: Some(RouterId(Ipv4Addr::new(192, 0, 2, 1))),
             established: 1,
+            bfd: Some(BfdStatus::Up),
             messages_sent: 402,
             messages_received: 399,
             routes: vec![

@@ -130,6 +130,7 @@ impl Run {
                 next_hops: NextHops::default(),
                 hold_time: Duration::from_secs(9),
                 keepalive: Duration::from_secs(3),
+                is_off_link: false,
             },
             graceful_restart: self.graceful.then_some(Duration::from_secs(120)),
             previous_speaker: predecessor,

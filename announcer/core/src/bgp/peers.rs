@@ -83,7 +83,7 @@ pub(crate) fn keep_running_sessions(
         let with_old_next_hops =
             PeerConfig { next_hops: old.next_hops, families: old.families.clone(), ..new.clone() };
         // It is reset for another reason.
-        if with_old_next_hops != *old {
+        if !with_old_next_hops.is_same_session(old) {
             continue;
         }
         let routes = named.routes_of(&new.name).unwrap_or(routes);
@@ -205,7 +205,22 @@ impl<'a> LocalAddresses<'a> {
             next_hops,
             hold_time: bgp.hold_time,
             keepalive: bgp.keepalive,
+            is_off_link: self.is_off_link(&spec.name),
         }
+    }
+
+    fn is_off_link(&self, peer: &PeerName) -> bool {
+        let PeerName::Address(peer) = peer else { return false };
+        let is_link_local = match peer {
+            IpAddr::V4(ip) => ip.is_link_local(),
+            IpAddr::V6(ip) => ip.is_unicast_link_local(),
+        };
+        if is_link_local || peer.is_loopback() {
+            return false;
+        }
+        !self.state.network.other_addresses().iter().any(|local| {
+            IpNet::new(local.ip, local.prefix_len).is_ok_and(|subnet| subnet.contains(peer))
+        })
     }
 
     /// Returns the addresses of the interface that sessions with the peer will most likely use.

@@ -99,6 +99,29 @@ pub struct PeerConfig {
     pub hold_time: Duration,
     /// Interval between KEEPALIVE messages; at most a third of the negotiated hold time.
     pub keepalive: Duration,
+    /// Whether the address of the peer is in no subnet of this node. A change resets no session.
+    #[serde(skip)]
+    pub is_off_link: bool,
+}
+
+impl PeerConfig {
+    /// Returns whether the peer is in the AS of this node.
+    #[must_use]
+    pub fn is_internal(&self) -> bool {
+        self.options.peer_as == Some(self.local_as)
+    }
+
+    /// Returns whether the peer is probably behind other routers, although no option says so.
+    #[must_use]
+    pub fn seems_multihop(&self) -> bool {
+        self.is_off_link && self.options.distance == PeerDistance::Direct
+    }
+
+    /// Returns whether a session with these parameters can go on with `other`.
+    #[must_use]
+    pub fn is_same_session(&self, other: &Self) -> bool {
+        *self == Self { is_off_link: self.is_off_link, ..other.clone() }
+    }
 }
 
 /// Distance to a BGP peer.

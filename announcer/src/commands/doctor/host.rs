@@ -1,5 +1,6 @@
 //! Facts about this host: the running process, kernel parameters, capabilities and other programs.
 
+use crate::bgp::status::{BfdStatus, BgpStatus};
 use crate::config::DaemonConfig;
 use crate::kernel_features;
 use announcer_core::doctor::{Capabilities, ProcessState, Sysctls};
@@ -11,6 +12,7 @@ use announcer_core::status::Status;
 use shared::http_admin::{HttpGetError, http_get};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -53,6 +55,21 @@ pub(super) async fn query_process_state(
         Err(_) => "another program".to_owned(),
     };
     (ProcessState::Other(other, address), None)
+}
+
+/// Asks the process at `address` whether BFD is up with each peer that has it and an established session.
+pub(super) async fn query_bfd(address: SocketAddr) -> BTreeMap<String, bool> {
+    let mut is_up = BTreeMap::new();
+    let answer = http_get(address, "/bgp").await.unwrap_or_default();
+    let Ok(status) = serde_json::from_str::<BgpStatus>(&answer) else { return is_up };
+    for peer in status.peers {
+        if let Some(bfd) = peer.bfd
+            && peer.is_established()
+        {
+            is_up.insert(peer.peer, bfd == BfdStatus::Up);
+        }
+    }
+    is_up
 }
 
 /// Reads the kernel parameters of `interfaces`, and those that are for all.

@@ -88,6 +88,22 @@ fn source_address_is_used_for_peers_of_its_family() {
 }
 
 #[test]
+fn peer_outside_all_subnets_is_off_link_and_a_new_subnet_resets_nothing() {
+    let state = state_with_addresses(&[("192.0.2.11", false), ("2001:db8::11", false)]);
+    let with = |state, peer| session(state, peer, NextHopMode::Auto, None);
+    for peer in ["192.0.2.254", "2001:db8::254", "fe80::1", "169.254.0.1", "127.0.0.1"] {
+        assert!(!with(&state, peer).is_off_link, "{peer}");
+    }
+    assert!(with(&state, "2001:db8:1::1").is_off_link);
+    let before = with(&state, "198.51.100.1");
+    let addresses = [("192.0.2.11", false), ("2001:db8::11", false), ("198.51.100.11", false)];
+    let state = state_with_addresses(&addresses);
+    let after = session(&state, "198.51.100.1", NextHopMode::Auto, None);
+    assert!(before.is_off_link && !after.is_off_link);
+    assert!(after.is_same_session(&before));
+}
+
+#[test]
 fn explicit_next_hops_also_apply_to_session_family() {
     let state = state_with_addresses(&[("192.0.2.11", false), ("2001:db8::11", false)]);
     let requested = NextHops { v4: "192.0.2.9".parse().ok(), v6: None };

@@ -32,6 +32,7 @@ pub(super) fn settings() -> SessionSettings {
             next_hops: NextHops::default(),
             hold_time: Duration::from_secs(30),
             keepalive: Duration::from_secs(10),
+            is_off_link: false,
         },
         graceful_restart: Some(Duration::from_secs(120)),
         previous_speaker: PreviousSpeaker::Absent,
