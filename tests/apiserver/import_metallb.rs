@@ -27,15 +27,16 @@ async fn create(bare: &Bare, manifest: &str) -> Result<()> {
 }
 
 /// Defines `kind` with any fields, and creates one such object with the name `main`.
-async fn create_resource(bare: &Bare, version: &str, kind: &str, spec: Value) -> Result<()> {
-    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("metallb.io", version, kind));
+async fn create_resource(bare: &Bare, api_version: &str, kind: &str, spec: Value) -> Result<()> {
+    let (group, version) = api_version.split_once('/').unwrap_or_default();
+    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
     let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
     let definition = json!({
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
-        "metadata": {"name": format!("{}.metallb.io", resource.plural)},
+        "metadata": {"name": format!("{}.{group}", resource.plural)},
         "spec": {
-            "group": "metallb.io",
+            "group": group,
             "scope": "Namespaced",
             "names": {"kind": kind, "plural": resource.plural},
             "versions": [{"name": version, "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}}],
@@ -74,9 +75,26 @@ async fn import_reads_legacy_config_map_resources_and_services() -> Result<()> {
     let selector = json!({"matchLabels": {"kubernetes.io/metadata.name": "default"}});
     let pool = json!({"addresses": ["198.51.100.40/30"], "serviceAllocation": {"namespaceSelectors": [selector]}});
     let peer = json!({"myASN": 65010, "peerASN": 65020, "peerAddress": "192.0.2.1", "password": "hunter2"});
+    let pod = json!({"nodeSelector": {"edge": "true"}, "containers": [{"name": "speaker", "image": "metallb/speaker"}]});
+    let labels = json!({"component": "speaker"});
+    let speakers = json!({
+        "apiVersion": "apps/v1",
+        "kind": "DaemonSet",
+        "metadata": {"name": "speaker", "namespace": NAMESPACE},
+        "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}},
+    });
+    let node = json!({
+        "apiVersion": "v1",
+        "kind": "Node",
+        "metadata": {"name": "tainted", "labels": {"edge": "true"}},
+        "spec": {"taints": [{"key": "gpu", "effect": "NoSchedule"}]},
+    });
+    let others = json!({"apiVersion": "v1", "kind": "List", "items": [speakers, node]}).to_string();
     tokio::try_join!(
-        create_resource(&bare, "v1beta1", "IPAddressPool", pool),
-        create_resource(&bare, "v1beta2", "BGPPeer", peer),
+        create_resource(&bare, "metallb.io/v1beta1", "IPAddressPool", pool),
+        create_resource(&bare, "metallb.io/v1beta2", "BGPPeer", peer),
+        create_resource(&bare, "frrk8s.metallb.io/v1beta1", "FRRConfiguration", json!({})),
+        create(&bare, &others),
     )?;
     let ended = import(bare.admin()).await?;
     let data = "data:
@@ -84,6 +102,9 @@ async fn import_reads_legacy_config_map_resources_and_services() -> Result<()> {
     address: 192.0.2.1
     as: 65020
     local-as: 65010
+    nodes: [\"edge=true\"]
+    hold-time: 90
+    multihop: true
     password-file: main
   pool-main: |
     addresses: [198.51.100.40/30]
@@ -93,6 +114,8 @@ async fn import_reads_legacy_config_map_resources_and_services() -> Result<()> {
     assert!(ended.status.success() && ended.stdout.ends_with(data), "{ended:?}");
     let change = "Service default/web would change from 198.51.100.21 to 198.51.100.40";
     assert!(ended.stderr.contains(change), "{ended:?}");
+    assert!(ended.stderr.contains("FRRConfiguration main is not carried over"), "{ended:?}");
+    assert!(ended.stderr.contains("off the nodes tainted"), "{ended:?}");
     assert!(!ended.stderr.contains("hunter2"), "{ended:?}");
     assert_eq!(web.now().await?, before);
     // This would fail if the command had created the ConfigMap itself.

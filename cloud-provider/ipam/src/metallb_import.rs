@@ -1,7 +1,7 @@
 //! Turns the configuration of MetalLB into our ConfigMap, and tells what would be different afterwards.
 //!
 //! ```text
-//!  objects --> Resources --> peers --> advertisements --> pools --> data --> effect on Services
+//!  objects --> Resources --> speakers --> peers --> advertisements --> pools --> data --> effect on Services
 //! ```
 //!
 //! The value of a password is never read, so neither the ConfigMap nor a message can have it.
@@ -15,13 +15,16 @@ mod pools;
 mod resources;
 mod selectors;
 mod services;
+mod speakers;
 mod yaml;
 
 use crate::check_config_map::{Severity, validate};
 use crate::state::Snapshot;
 use resources::Resources;
 use serde_json::Value;
+use speakers::Speakers;
 use std::collections::BTreeMap;
+use types::pools::PEER_PREFIX;
 
 pub use messages::Messages;
 pub use yaml::config_map_manifest;
@@ -29,7 +32,7 @@ pub use yaml::config_map_manifest;
 /// What is imported.
 #[derive(Debug)]
 pub struct Input<'a> {
-    /// Kubernetes objects of any kind. Those of MetalLB and Namespaces are used.
+    /// Kubernetes objects of any kind. Those of MetalLB, its speakers, Nodes and Namespaces are used.
     pub objects: &'a [Value],
     /// The namespace of MetalLB; `None`: the one that has the pools.
     pub namespace: Option<&'a str>,
@@ -48,9 +51,13 @@ pub fn import(
     if messages.has_error() {
         return None;
     }
-    let mut data = peers::convert(&resources, messages);
-    let advertisements = advertisements::read(&resources, &data, messages);
-    data.extend(pools::convert(&resources, &advertisements, messages));
+    let speakers = Speakers::read(&resources, snapshot.class.as_deref(), messages);
+    let peers = peers::convert(&resources, &speakers, messages);
+    let advertisements = advertisements::read(&resources, &speakers, &peers, messages);
+    let mut data = pools::convert(&resources, &advertisements, messages);
+    for peer in peers {
+        data.insert(format!("{PEER_PREFIX}{}", peer.parsed.name), peer.value);
+    }
     if messages.has_error() {
         return None;
     }

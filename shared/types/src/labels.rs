@@ -80,6 +80,18 @@ impl Selector {
         !labels.exceed_limit() && self.0.iter().all(|requirement| requirement.matches(labels))
     }
 
+    /// Returns whether some labels would match both this selector and `other`.
+    #[must_use]
+    pub fn overlaps(&self, other: &Self) -> bool {
+        let all = || self.0.iter().chain(&other.0);
+        all().all(|requirement| {
+            let of_label: Vec<_> = all().filter(|one| one.name == requirement.name).collect();
+            let is_allowed = |value: Option<&str>| of_label.iter().all(|one| one.allows(value));
+            let mut examples = of_label.iter().flat_map(|one| one.operator.examples());
+            is_allowed(None) || examples.any(|value| is_allowed(Some(&value)))
+        })
+    }
+
     /// Returns the names of the labels that it reads.
     pub fn label_names(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|requirement| requirement.name.as_str())
@@ -150,7 +162,12 @@ impl Requirement {
     }
 
     fn matches(&self, labels: &Labels) -> bool {
-        let Some(value) = labels.get(&self.name) else {
+        self.allows(labels.get(&self.name))
+    }
+
+    /// Returns whether the label may have `value`, or be missing.
+    fn allows(&self, value: Option<&str>) -> bool {
+        let Some(value) = value else {
             return matches!(self.operator, Operator::DoesNotExist | Operator::NotIn(_));
         };
         match &self.operator {
@@ -193,6 +210,18 @@ enum Operator {
 }
 
 impl Operator {
+    /// Returns values that it allows. A value that suits several operators is looked for among these.
+    fn examples(&self) -> Vec<String> {
+        match self {
+            Self::In(values) => values.iter().cloned().collect(),
+            Self::Above(bound) => vec![bound.saturating_add(1).to_string()],
+            Self::Below(bound) => vec![bound.saturating_sub(1).to_string()],
+            // No selector can list this value.
+            Self::Exists | Self::NotIn(_) => vec!["*".to_owned()],
+            Self::DoesNotExist => Vec::new(),
+        }
+    }
+
     /// Parses what follows the name of the label.
     fn parse(text: &str) -> Result<Self, String> {
         if text.is_empty() {
@@ -258,6 +287,25 @@ fn is_word(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::{Labels, MAX_LABELS_LEN, Selector};
+
+    #[test]
+    fn selectors_overlap_unless_they_contradict_on_a_label() {
+        for (one, other, expected) in [
+            ("rack=a", "rack=b", false),
+            ("rack=a", "zone=b", true),
+            ("edge,rack=a", "edge,rack in (a,b)", true),
+            ("edge=true,rack=a", "edge=true,rack!=a", false),
+            ("rack", "!rack", false),
+            ("rack", "rack!=a", true),
+            ("rack!=a", "!rack", true),
+            ("row>3", "row<4", false),
+            ("row>3", "row<5", true),
+        ] {
+            let [one, other] = [one, other].map(|text| text.parse::<Selector>().unwrap());
+            assert_eq!(one.overlaps(&other), expected, "{one} and {other}");
+            assert_eq!(other.overlaps(&one), expected, "{other} and {one}");
+        }
+    }
     use proptest::{prop_assert_eq, proptest};
 
     #[test]

@@ -155,7 +155,8 @@ impl MetalLb {
     }
 }
 
-/// Creates a workload whose pods fit no node.
+/// Creates a workload whose pods fit no node. Its container does not mention MetalLB, so the import
+/// does not carry that node selector over.
 async fn create_idle_workload(kind: &str, name: &str) -> Result<()> {
     let labels = json!({"component": name});
     let pod =

@@ -2,17 +2,19 @@
 
 use super::fields::Fields;
 use super::messages::Messages;
+use super::peers::Peer;
 use super::resources::Resources;
 use super::selectors::Selectors;
-use std::collections::{BTreeMap, BTreeSet};
-use types::pools::PEER_PREFIX;
+use super::speakers::Speakers;
+use std::collections::BTreeSet;
 
 /// Prefix lengths of routes to single addresses, for IPv4 and IPv6.
 pub(super) const HOST_ROUTES: (u64, u64) = (32, 128);
 
 /// All advertisements that have an effect.
-#[derive(Default)]
-pub(super) struct Advertisements {
+pub(super) struct Advertisements<'a> {
+    /// The peers that were carried over.
+    pub(super) peers: &'a [Peer],
     pub(super) layer2: Vec<Layer2Advertisement>,
     pub(super) bgp: Vec<BgpAdvertisement>,
 }
@@ -37,18 +39,19 @@ pub(super) struct BgpAdvertisement {
     pub(super) prefix_lengths: (u64, u64),
 }
 
-/// Reads them. `peer_keys` has the peers that were carried over.
-pub(super) fn read(
+/// Reads them. Their nodes are only those with `speakers`.
+pub(super) fn read<'a>(
     resources: &Resources,
-    peer_keys: &BTreeMap<String, String>,
+    speakers: &Speakers,
+    peers: &'a [Peer],
     messages: &mut Messages,
-) -> Advertisements {
-    let mut advertisements = Advertisements::default();
+) -> Advertisements<'a> {
+    let mut advertisements = Advertisements { peers, layer2: Vec::new(), bgp: Vec::new() };
     for resource in resources.layer2_advertisements.values() {
         let mut fields = resource.fields(messages);
         advertisements.layer2.push(Layer2Advertisement {
             pools: read_pools(&mut fields, resources),
-            nodes: Selectors::read(&mut fields, "nodeSelectors").texts(),
+            nodes: speakers.restrict(Selectors::read(&mut fields, "nodeSelectors").texts()),
             preferred_nodes: read_preferred_nodes(&mut fields),
             interfaces: fields.texts("interfaces"),
         });
@@ -56,11 +59,11 @@ pub(super) fn read(
     }
     for resource in resources.bgp_advertisements.values() {
         let mut fields = resource.fields(messages);
-        let Some(peers) = read_peers(&mut fields, peer_keys) else { continue };
+        let Some(peers) = read_peers(&mut fields, peers) else { continue };
         advertisements.bgp.push(BgpAdvertisement {
             subject: resource.subject.clone(),
             pools: read_pools(&mut fields, resources),
-            nodes: Selectors::read(&mut fields, "nodeSelectors").texts(),
+            nodes: speakers.restrict(Selectors::read(&mut fields, "nodeSelectors").texts()),
             peers,
             communities: read_communities(&mut fields, resources),
             local_preference: fields.number("localPref"),
@@ -120,20 +123,17 @@ fn read_preferred_nodes(fields: &mut Fields<'_>) -> Vec<String> {
 }
 
 /// Returns `None` if none of the listed peers is left, because an empty list would send the routes to all others.
-fn read_peers(
-    fields: &mut Fields<'_>,
-    peer_keys: &BTreeMap<String, String>,
-) -> Option<Vec<String>> {
+fn read_peers(fields: &mut Fields<'_>, known: &[Peer]) -> Option<Vec<String>> {
     let listed = fields.texts("peers");
     if listed.is_empty() {
-        if peer_keys.is_empty() {
+        if known.is_empty() {
             fields.warn("there is no BGP peer for its routes; add a key peer-NAME");
         }
         return Some(listed);
     }
     let mut peers = Vec::new();
     for name in listed {
-        if peer_keys.contains_key(&format!("{PEER_PREFIX}{name}")) {
+        if known.iter().any(|peer| peer.parsed.name == name) {
             peers.push(name);
         } else {
             fields.warn(&format!("peers names {name}, which does not exist or is left out"));

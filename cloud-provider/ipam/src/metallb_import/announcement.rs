@@ -3,16 +3,19 @@
 
 use super::advertisements::{Advertisements, BgpAdvertisement, HOST_ROUTES, Layer2Advertisement};
 use super::fields::Fields;
+use super::peers::Peer;
 use super::yaml::Mapping;
 use std::collections::BTreeSet;
-use types::pools::AnnounceMode;
+use types::address::Family;
+use types::pools::{AnnounceMode, PREFER_SUBNET};
 use types::text::short_list;
 
-/// Adds where and how the pool `name` is announced. `source` is MetalLB's pool, for warnings.
+/// Adds where and how the pool `name` with addresses of `families` is announced. `source` is MetalLB's pool, for warnings.
 pub(super) fn add_announcement(
     pool: &mut Mapping,
     name: &str,
-    advertisements: &Advertisements,
+    families: &BTreeSet<Family>,
+    advertisements: &Advertisements<'_>,
     source: &mut Fields<'_>,
 ) {
     let layer2: Vec<_> =
@@ -37,23 +40,26 @@ pub(super) fn add_announcement(
         add_layer2(pool, &layer2, source);
         add_routes(pool, &bgp, source);
     }
+    report_other_family(families, &bgp, advertisements.peers, source);
 }
 
 fn add_layer2(pool: &mut Mapping, layer2: &[&Layer2Advertisement], source: &mut Fields<'_>) {
     pool.list("nodes", &merge_restrictions(layer2.iter().map(|one| &one.nodes)));
     pool.list("preferred-nodes", &merge(layer2.iter().map(|one| &one.preferred_nodes)));
     let interfaces = merge_restrictions(layer2.iter().map(|one| &one.interfaces));
-    pool.list("interface", &interfaces);
-    // `auto` is no safe default: nobody would announce a pool outside the subnets of the nodes.
+    // MetalLB answers on all of them. Clients ask on the one with the subnet of the address.
+    // `auto` would not do: nobody would announce a pool outside the subnets of the nodes.
     if interfaces.is_empty() {
-        source.warn(
-            "MetalLB answers on all interfaces, kube-vip on its default one; if the pool is on another network, add interface: NAME",
-        );
-    } else if interfaces.len() > 1 {
+        pool.plain("interface", PREFER_SUBNET);
+    } else if interfaces.len() == 1 {
+        pool.list("interface", &interfaces);
+    } else {
         source.warn(&format!(
-            "each node answers only on the first of the interfaces {} that it has; check their order",
+            "a node that has the pool's subnet on none of the interfaces {} answers only on the first that it has; \
+             if there are such nodes, check the order",
             short_list(&interfaces)
         ));
+        pool.list("interface", &[vec![PREFER_SUBNET.to_owned()], interfaces].concat());
     }
 }
 
@@ -91,6 +97,31 @@ fn add_routes(pool: &mut Mapping, bgp: &[&BgpAdvertisement], source: &mut Fields
     }
     if lengths.1 != HOST_ROUTES.1 {
         pool.plain("aggregation-v6", lengths.1);
+    }
+}
+
+/// MetalLB sends a peer only the family of its address, unless it has `dualStackAddressFamily`.
+fn report_other_family(
+    families: &BTreeSet<Family>,
+    bgp: &[&BgpAdvertisement],
+    peers: &[Peer],
+    source: &mut Fields<'_>,
+) {
+    let mut subjects = Vec::new();
+    for peer in peers {
+        let Some(family) = peer.only_family else { continue };
+        let gets_pool =
+            bgp.iter().any(|one| one.peers.is_empty() || one.peers.contains(&peer.parsed.name));
+        if gets_pool && families.iter().any(|other| *other != family) {
+            subjects.push(&peer.subject);
+        }
+    }
+    if !subjects.is_empty() {
+        source.warn(&format!(
+            "kube-vip offers both IPv4 and IPv6 routes to {}, as with dualStackAddressFamily; \
+             a router that enables only one family in the session gets only that",
+            short_list(subjects)
+        ));
     }
 }
 

@@ -131,6 +131,11 @@ pub(super) fn text_at<'a>(value: &'a Value, pointer: &str) -> &'a str {
     value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
+/// Returns the list at the JSON `pointer`; empty if there is none.
+pub(super) fn items_at<'a>(value: &'a Value, pointer: &str) -> &'a [Value] {
+    value.pointer(pointer).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
+}
+
 /// The legacy ConfigMap has the fields of the resources in another spelling: `my-asn` for `myASN`.
 fn normalized(name: &str) -> String {
     name.replace('-', "").to_lowercase()
@@ -150,7 +155,7 @@ fn scalar(value: &Value) -> Option<String> {
 }
 
 /// Returns whether MetalLB treats `value` like a missing one.
-fn is_empty(value: &Value) -> bool {
+pub(super) fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::Bool(is_set) => !*is_set,

@@ -3,6 +3,7 @@
 use super::Input;
 use super::fields::{Fields, text_at};
 use super::messages::Messages;
+use super::speakers::speaker_container;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use types::labels::Labels;
@@ -28,6 +29,11 @@ impl Resource {
         Fields::new(&self.subject, &self.spec, messages)
     }
 
+    /// Returns the value of `field` as it is written in today's resource; null if there is none.
+    pub(super) fn get(&self, field: &str) -> &Value {
+        self.spec.get(field).unwrap_or(&Value::Null)
+    }
+
     /// Removes a field that today's resource does not have.
     fn remove(&mut self, field: &str) -> Option<Value> {
         self.spec.as_object_mut()?.remove(field)
@@ -49,6 +55,9 @@ pub(super) struct Resources {
     pub(super) communities: BTreeMap<String, String>,
     /// Labels of Namespaces by name.
     pub(super) namespaces: BTreeMap<String, Labels>,
+    /// The DaemonSets of the speakers.
+    pub(super) speakers: Vec<Value>,
+    pub(super) nodes: Vec<Value>,
 }
 
 impl Resources {
@@ -62,13 +71,11 @@ impl Resources {
             let kind = text_at(object, "/kind");
             let name = text_at(object, "/metadata/name");
             let namespace = text_at(object, "/metadata/namespace");
-            if kind == "Namespace" {
-                resources.namespaces.insert(name.to_owned(), labels_of(object));
-            }
+            let is_elsewhere =
+                !namespace.is_empty() && !own_namespace.is_empty() && namespace != own_namespace;
             if !is_resource(object) && !is_legacy_config_map(object) {
-                continue;
-            }
-            if !namespace.is_empty() && !own_namespace.is_empty() && namespace != own_namespace {
+                resources.add_other_object(object, is_elsewhere, messages);
+            } else if is_elsewhere {
                 messages.warn(format!(
                     "{kind} {namespace}/{name} is ignored, because MetalLB reads only its own namespace, {own_namespace}"
                 ));
@@ -88,6 +95,28 @@ impl Resources {
             );
         }
         resources
+    }
+
+    /// Adds an object that is no resource of `metallb.io`. `is_elsewhere`: it is outside MetalLB's namespace.
+    fn add_other_object(&mut self, object: &Value, is_elsewhere: bool, messages: &mut Messages) {
+        let name = text_at(object, "/metadata/name");
+        match text_at(object, "/kind") {
+            "Namespace" => {
+                self.namespaces.insert(name.to_owned(), labels_of(object));
+            }
+            "Node" => self.nodes.push(object.clone()),
+            // frr-k8s may have a namespace of its own.
+            "FRRConfiguration" if !is_written_by_speaker(object) => messages.warn(format!(
+                "FRRConfiguration {name} is not carried over, because kube-vip uses no routes that it receives and \
+                 advertises only Services; a router has one session with a node, so frr-k8s cannot go on with the same router"
+            )),
+            _ if is_elsewhere => {}
+            "ConfigMap" if name == "bgpextras" && !text_at(object, "/data/extras").is_empty() => {
+                messages.warn("ConfigMap bgpextras is not carried over, because kube-vip does not run FRR");
+            }
+            _ if speaker_container(object).is_some() => self.speakers.push(object.clone()),
+            _ => {}
+        }
     }
 
     fn add_resource(&mut self, object: &Value, messages: &mut Messages) {
@@ -224,6 +253,12 @@ fn is_resource(object: &Value) -> bool {
     text_at(object, "/apiVersion").starts_with("metallb.io/")
 }
 
+/// The speaker of each node turns the BGP resources into such an object, so it says nothing new.
+fn is_written_by_speaker(configuration: &Value) -> bool {
+    let node = text_at(configuration, "/spec/nodeSelector/matchLabels/kubernetes.io~1hostname");
+    text_at(configuration, "/metadata/name").strip_prefix("metallb-") == Some(node)
+}
+
 fn is_pool(object: &Value) -> bool {
     is_resource(object) && matches!(text_at(object, "/kind"), "IPAddressPool" | "AddressPool")
 }
@@ -234,7 +269,7 @@ fn is_legacy_config_map(object: &Value) -> bool {
         && text_at(object, "/data/config").contains("address-pools")
 }
 
-fn labels_of(object: &Value) -> Labels {
+pub(super) fn labels_of(object: &Value) -> Labels {
     let mut labels = Vec::new();
     if let Some(Value::Object(written)) = object.pointer("/metadata/labels") {
         for (name, value) in written {
@@ -244,6 +279,9 @@ fn labels_of(object: &Value) -> Labels {
     // The API server adds this label, so a manifest lacks it.
     if text_at(object, "/kind") == "Namespace" {
         labels.push(("kubernetes.io/metadata.name", text_at(object, "/metadata/name")));
+    }
+    if text_at(object, "/kind") == "Node" {
+        return Labels::of_node(labels);
     }
     Labels::new(labels)
 }

@@ -74,6 +74,9 @@ fn read_expression(selector: &mut Fields<'_>, expression: &Value) -> Option<Stri
     let condition = match operator.to_lowercase().as_str() {
         "in" if !values.is_empty() => format!("{key} in ({})", values.join(",")),
         "notin" if !values.is_empty() => format!("{key} notin ({})", values.join(",")),
+        // Only a node affinity has these two.
+        "gt" if values.len() == 1 => format!("{key}>{}", values.concat()),
+        "lt" if values.len() == 1 => format!("{key}<{}", values.concat()),
         "exists" => key,
         "doesnotexist" => format!("!{key}"),
         _ => {

@@ -13,10 +13,11 @@ data:
     announce: layer2
     nodes: ["edge=,rack in (a,b)", "rack=c"]
     preferred-nodes: ["rack=a"]
-    interface: [bond0, enp3s0]
+    interface: [prefer-subnet, bond0, enp3s0]
   pool-spare: |
     addresses: [10.2.0.0/24]
     announce: none
   pool-workshop: |
     addresses: [10.3.0.248/29]
     announce: layer2
+    interface: prefer-subnet

@@ -8,6 +8,7 @@ data:
     address: "fd00::1"
     as: 65010
     local-as: 65010
+    hold-time: 180
     bfd: true
     bfd-detect-multiplier: 5
     password-file: "1"
@@ -15,6 +16,7 @@ data:
     address: 10.0.0.1
     as: 65010
     local-as: 65010
+    hold-time: 90
   pool-campus: |
     addresses: [10.7.0.0/22]
     auto-assign: false

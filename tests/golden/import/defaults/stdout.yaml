@@ -1,0 +1,64 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: kubevip
+  namespace: kube-system
+data:
+  peer-graceful: |
+    address: 10.0.0.1
+    as: 65020
+    local-as: 65010
+    hold-time: 180
+    bfd: true
+  peer-quiet-internal: |
+    address: 10.0.0.2
+    as: 65010
+    local-as: 65010
+    hold-time: 90
+  peer-quiet-rack-a: |
+    address: 10.0.0.3
+    as: 65020
+    local-as: 65010
+    nodes: ["rack=a"]
+    hold-time: 90
+    multihop: true
+  peer-quiet-rack-b: |
+    address: 10.0.0.3
+    as: 65021
+    local-as: 65010
+    nodes: ["rack=b"]
+    hold-time: 90
+    multihop: true
+  peer-second: |
+    address: 10.0.0.3
+    as: 65020
+    local-as: 65010
+    source: 10.0.1.5
+    hold-time: 90
+    multihop: true
+  pool-descending: |
+    addresses: [10.5.0.8/29, 10.4.0.8/29]
+    announce: layer2
+    interface: prefer-subnet
+  pool-first: |
+    addresses: [10.6.0.8/29]
+    announce: layer2
+    interface: prefer-subnet
+  pool-no-namespace: |
+    addresses: [10.7.0.8/29]
+    auto-assign: false
+    announce: layer2
+    interface: prefer-subnet
+  pool-quiet: |
+    addresses: [10.1.0.8/29, "fd00::8/125", 10.1.0.32/29]
+    announce: layer2
+    interface: prefer-subnet
+  pool-quiet-aggregate: |
+    addresses: [10.2.0.16/28]
+    auto-assign: false
+    announce: bgp
+    aggregation: 28
+  pool-six: |
+    addresses: ["fd00:6::8/125"]
+    announce: bgp
+    peers: [graceful, quiet-internal]
