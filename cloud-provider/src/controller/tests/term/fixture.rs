@@ -113,7 +113,8 @@ impl TermFixture {
         if request.method == "GET" {
             self.answer_get(request);
         } else if request.body["reason"] == ACCEPTED_REASON {
-            self.accepted_versions.push(request.body["message"].as_str().unwrap().to_owned());
+            let message = request.body["message"].as_str().unwrap_or_default();
+            self.accepted_versions.push(message.to_owned());
             request.accept();
         } else {
             return Some(request);
