@@ -4,6 +4,8 @@
 //! frame takes one step, and in half of the runs some are lost. In some runs the groups prefer a
 //! node, which has to get the addresses after a minute (E58).
 
+pub mod moves;
+
 use super::Violation;
 use super::rng::Rng;
 use announcer_core::election::{ElectionOptions, ElectionPolicy, HelloElection, Input, Output};
@@ -189,11 +191,14 @@ impl Node {
             Payload::ForElection(input) => {
                 self.election.handle_input(now, Input::clone(input));
             }
-            Payload::Probe(ip) if self.vips.keys().any(|vip| vip.ip() == *ip) => {
-                let answer = Input::NeighborReceived { ip: *ip, mac: self.mac, gratuitous: false };
-                sent.push(self.frame(Some(frame.from), answer));
+            Payload::Probe(ip) => {
+                let (ip, mac) = (*ip, self.mac);
+                if self.vips.keys().any(|vip| vip.ip() == ip) {
+                    let answer = Input::NeighborReceived { ip, mac, gratuitous: false };
+                    sent.push(self.frame(Some(frame.from), answer));
+                }
+                self.election.handle_input(now, Input::ProbeReceived { ip, mac: frame.from });
             }
-            Payload::Probe(_) => {}
         }
     }
 

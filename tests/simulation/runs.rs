@@ -331,6 +331,22 @@ fn address_has_one_owner_however_nodes_group_it() -> Result<()> {
     Ok(())
 }
 
+/// Of so many seeds one is played with edits on healthy nodes.
+const MOVES_SHARE: u64 = 5;
+
+#[test]
+fn edit_moves_an_address_only_if_it_must_and_leaves_a_former_owner() -> Result<()> {
+    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / MOVES_SHARE;
+    let (mut stayed, mut moved) = (0, 0);
+    for seed in number("SEED")?.map_or(0..runs, |seed| seed..seed + 1) {
+        let outcome = regrouping::moves::run(seed)?;
+        stayed += outcome.stayed;
+        moved += outcome.moved;
+    }
+    assert!(number("SEED")?.is_some() || stayed > 0 && moved > 0, "{stayed} and {moved}");
+    Ok(())
+}
+
 #[test]
 fn checker_notices_an_owner_for_each_grouping() {
     let mut violations = (0..50).filter_map(|seed| regrouping::run(seed, OldNodes::All).err());

@@ -28,7 +28,7 @@ const NAMED_POOLS: allocation::Circumstances =
 const OTHER_PROGRAMS: allocation::Circumstances =
     allocation::Circumstances { has_other_programs: true, ..allocation::Circumstances::USUAL };
 
-const SIMULATIONS: [(&str, Simulation); 15] = [
+const SIMULATIONS: [(&str, Simulation); 16] = [
     ("election", |seed| election::run(seed).map(drop)),
     ("segment", |seed| segment::run(seed, segment::Circumstances::USUAL).map(drop)),
     ("restarts", |seed| segment::run(seed, segment::Circumstances::RESTARTS).map(drop)),
@@ -37,6 +37,7 @@ const SIMULATIONS: [(&str, Simulation); 15] = [
     ("standby", |seed| segment::run(seed, segment::Circumstances::standby_cut(seed)).map(drop)),
     ("harmless", |seed| segment::run(seed, segment::Circumstances::HARMLESS).map(drop)),
     ("regrouping", |seed| regrouping::run(seed, regrouping::OldNodes::Upgraded)),
+    ("moves", |seed| regrouping::moves::run(seed).map(drop)),
     ("cloud", |seed| cloud::run(seed, cloud::Circumstances::USUAL).map(drop)),
     ("dsr", |seed| dsr::run(seed, None).map(drop)),
     ("edits", |seed| edits::run(seed, edits::Circumstances::default())),

@@ -92,8 +92,10 @@ pub fn claims(
             let is_ours = |record: &&RecordedOwner| matches!(&record.holder, GroupHolder::HelloNode { node: holder, .. } if holder == node);
             let record = records.and_then(|records| records.get(id)).filter(is_ours);
             let recorded_until = record.map_or(Time::START, |record| record.expires_at);
-            let is_unheard =
-                matches!(owned.reason, TakeoverReason::Unowned | TakeoverReason::LeaseExpired);
+            let is_unheard = matches!(
+                owned.reason,
+                TakeoverReason::Unowned | TakeoverReason::Regrouped | TakeoverReason::LeaseExpired
+            );
             let can_wait = match store {
                 OwnerStore::None | OwnerStore::RaftOfTwo => false,
                 OwnerStore::Raft => true,

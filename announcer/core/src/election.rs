@@ -47,9 +47,11 @@ use crate::election::group_index::GroupIndex;
 use crate::election::kernel_probe::KernelProbe;
 use crate::election::members::{Member, Members};
 use crate::election::node_macs::NodeMacs;
+use crate::election::owner::PublishedGroup;
 use crate::election::peer_vips::{FIRST_CLAIM_DELAY, Successors};
 use crate::election::provisional::Provisional;
 use crate::election::receive::ObservedOwner;
+use crate::election::regrouping::Regrouping;
 use crate::election::restart::Restart;
 use crate::election::rivals::Duplicates;
 use crate::election::timers::{Timer, TimerTable};
@@ -91,6 +93,7 @@ pub struct HelloElection {
     kernel_probes: BTreeMap<SenderId, KernelProbe>,
     address_probes: AddressProbes,
     duplicates: Duplicates,
+    regrouping: Regrouping,
     unheard: UnheardMembers,
     hello_queue: HelloQueue,
     restart: Restart,
@@ -163,6 +166,7 @@ impl HelloElection {
             kernel_probes: BTreeMap::new(),
             address_probes: AddressProbes::default(),
             duplicates: Duplicates::new(),
+            regrouping: Regrouping::default(),
             unheard: UnheardMembers::default(),
             hello_queue: HelloQueue::default(),
             heard_members: Arc::default(),
@@ -285,7 +289,7 @@ impl HelloElection {
         let draining = self.draining_groups();
         let vips_changed = std::mem::take(&mut self.flags.vips_changed);
         let owned_changed = std::mem::take(&mut self.flags.owned_changed) || vips_changed;
-        let Self { groups, desired, ownership, .. } = self;
+        let Self { groups, desired, ownership, regrouping, .. } = self;
         let published = (ownership.settled, ownership.incomplete, ownership.shutdown);
         let mut has_changed = published != (settled, incomplete, shutdown)
             || ownership.healthier_nodes != healthier_nodes
@@ -294,7 +298,10 @@ impl HelloElection {
             (settled, incomplete, shutdown);
         (ownership.healthier_nodes, ownership.draining) = (healthier_nodes, draining);
         let held = groups.iter().filter_map(|(id, state)| {
-            Some((*id, state.held()?, state.owner_lost_at, desired.groups.get(id)?))
+            let held = state.held()?;
+            let wanted = desired.groups.get(id).map(AsRef::as_ref);
+            let group = PublishedGroup::new(wanted, regrouping.with_leaving_vips(*id))?;
+            Some((*id, held, state.owner_lost_at, group))
         });
         // Hardly ever has anything changed, and there may be a thousand groups, or a thousand addresses in one.
         let is_published = || {
@@ -375,6 +382,7 @@ impl StateMachine for HelloElection {
                 self.on_neighbor(now, ip, mac, gratuitous);
             }
             Input::EchoReceived { ip, mac } => self.on_echo(now, ip, mac),
+            Input::ProbeReceived { ip, mac } => self.on_probe(now, ip, mac),
             Input::FrameReceived(mac) => self.on_other_frame(now, mac),
             Input::LeasesChanged(recorded_owners) => self.on_recorded_owners(now, recorded_owners),
             Input::InstalledGroups(installed) => {
@@ -509,6 +517,13 @@ pub enum Input {
     /// The reply to a ping was received.
     EchoReceived {
         /// Its source.
+        ip: IpAddr,
+        /// Ethernet source address.
+        mac: MacAddress,
+    },
+    /// An ARP probe, or a neighbor solicitation without a source address, was received.
+    ProbeReceived {
+        /// Address that is asked for.
         ip: IpAddr,
         /// Ethernet source address.
         mac: MacAddress,
@@ -729,6 +744,8 @@ struct OwnerState {
     handover: Option<Handover>,
     /// Earliest time of the next handover attempt.
     next_handover_at: Time,
+    /// Until then a candidate that does not accept may not have seen the group yet (E59).
+    repeats_offers_until: Time,
     /// Earliest time of the next defense against an announcement of an unknown host.
     next_defense_at: Time,
     /// Last time that another host was heard with one of the addresses.

@@ -85,6 +85,8 @@ pub enum Input {
     PlanChanged(ForwardingPlan),
     /// The election has settled, or this node owns other groups.
     OwnershipChanged(BTreeSet<GroupId>),
+    /// This node gives these VIPs away without an offer, because they have changed their group.
+    VipsGiven(BTreeSet<Vip>),
     /// An ARP message or neighbor advertisement from this address was received.
     NeighborReceived(IpAddr),
     /// Rules were installed, or counters read.
@@ -550,6 +552,10 @@ impl StateMachine for Forwarder {
                     self.owned = Some(owned);
                     self.schedule_update(now);
                 }
+            }
+            Input::VipsGiven(vips) => {
+                let kept = vips.into_iter().filter(|vip| self.plan.keeps_connections_of(*vip));
+                self.add_former_vips(now, &Vec::from_iter(kept));
             }
             Input::NeighborReceived(ip) => self.peers.on_neighbor(now, ip),
             Input::TableChanged(table) => {

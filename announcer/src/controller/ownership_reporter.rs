@@ -74,7 +74,9 @@ impl OwnershipReporter {
                     &group,
                     *after,
                 );
-                self.emit_events(&group, reason, state);
+                if *reason != TakeoverReason::Regrouped {
+                    self.emit_events(&group, reason, state);
+                }
             }
             ElectionEvent::Released { group_id, reason } => {
                 let Some(group) = group(group_id) else { return };

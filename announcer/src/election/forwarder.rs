@@ -108,6 +108,10 @@ impl ForwarderDriver {
         election: &mut HelloElection,
     ) -> Vec<election::Output> {
         self.read_inputs(now, election);
+        let given = election.take_given_vips();
+        if !given.is_empty() {
+            self.handle_input(now, Input::VipsGiven(given));
+        }
         if self.forwarder.next_timeout().is_some_and(|at| at <= now) {
             self.outputs.extend(self.forwarder.handle_timeout(now));
             self.rules_tx.send_if_modified(|published| {

@@ -135,11 +135,11 @@ pub(super) fn encode_request(
     })
 }
 
-/// An ARP message tells where its sender is. A probe of a host without an address only shows that the host is alive.
+/// An ARP message tells where its sender is. A probe has no sender address, and tells what its host wants.
 fn decode_arp(mac: MacAddress, payload: &[u8]) -> DecodedFrame {
     let Ok(message) = ArpMessage::decode(payload) else { return DecodedFrame::InvalidMessage(mac) };
     DecodedFrame::Input(if message.sender_ip.is_unspecified() {
-        Input::FrameReceived(mac)
+        Input::ProbeReceived { ip: message.target_ip.into(), mac }
     } else {
         Input::NeighborReceived {
             ip: message.sender_ip.into(),
@@ -154,6 +154,9 @@ fn decode_arp(mac: MacAddress, payload: &[u8]) -> DecodedFrame {
 fn decode_ndp(mac: MacAddress, payload: &[u8]) -> DecodedFrame {
     let Ok(message) = NdpMessage::decode(payload) else { return DecodedFrame::InvalidMessage(mac) };
     DecodedFrame::Input(match message {
+        NdpMessage::Solicitation(probe) if probe.source.is_unspecified() => {
+            Input::ProbeReceived { ip: probe.target.into(), mac }
+        }
         NdpMessage::Solicitation(_) => Input::FrameReceived(mac),
         NdpMessage::Advertisement(advertisement) => Input::NeighborReceived {
             ip: advertisement.target.into(),
@@ -219,8 +222,16 @@ mod tests {
         );
         let asked = ArpMessage { target_ip: Ipv4Addr::new(192, 0, 2, 9), ..announced };
         assert_eq!(CODEC.decode(&asked.frame(MacAddress::BROADCAST)), neighbor_seen(IPV4, false));
-        let probe = ArpMessage::probe(IPV4, MAC).frame(MacAddress::BROADCAST);
-        assert_eq!(CODEC.decode(&probe), DecodedFrame::Input(Input::FrameReceived(MAC)));
+    }
+
+    #[test]
+    fn probe_yields_the_address_that_is_asked_for() {
+        for ip in [IpAddr::from(IPV4), IpAddr::from(IPV6)] {
+            for to in [None, Some(OWN_MAC)] {
+                let expected = DecodedFrame::Input(Input::ProbeReceived { ip, mac: MAC });
+                assert_eq!(CODEC.decode(&encode_probe(ip, to, MAC)), expected);
+            }
+        }
     }
 
     #[test]

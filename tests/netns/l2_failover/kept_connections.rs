@@ -4,11 +4,13 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU16, Ordering};
+use tests::cluster::service::TestService;
 use tests::cluster::{LATER, SOON, wait};
 use tests::e2e_hosts::{CLIENT, NODES, ipv4, ipv6};
 use tests::l2_cluster::BareSegment;
 use tests::local::binary;
 use tests::process::output;
+use tests::segment::answering;
 use tests::segment::echo_clients::{EchoClients, connect, transfer};
 
 const VIPS: [IpAddr; 2] = [ipv4(100), ipv6(100)];
@@ -150,6 +152,62 @@ async fn connections_survive_moves_and_restarts_and_tables_are_removed() -> Resu
         assert_eq!(times_turned_off(&mut segment, node)?, 0, "{node}");
     }
     Ok(())
+}
+
+/// Gives `service` the traffic `policy`, and waits until all nodes have seen that, and `owner` alone
+/// has its addresses.
+async fn set_policy(
+    segment: &BareSegment,
+    service: &TestService,
+    policy: &str,
+    owner: &str,
+) -> Result<()> {
+    service.change(&json!({"spec": {"externalTrafficPolicy": policy}})).await?;
+    let own_group = format!("vip:{}", VIPS[0]);
+    wait::answer(&format!("policy {policy} with the addresses on {owner}"), SOON, || async {
+        for node in NODES {
+            let status = run_on(segment, node, "curl -s 127.0.0.1:2112/status").await?;
+            ensure!(status.contains(&own_group) == (policy == "Local"), "{node}: {status}");
+            let has = segment.addresses_on_segment(node).await?;
+            let is_right = |vip: &IpAddr| has.contains(vip) == (node == owner);
+            ensure!(VIPS.iter().all(is_right), "{node} has {has:?}");
+        }
+        // This takes a second, in which the client hears the announcements.
+        let nodes = answering(segment, VIPS[0]).await?;
+        ensure!(nodes.len() == 1 && nodes.contains(owner), "{nodes:?} answer");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn edit_moves_an_address_only_if_it_must_and_keeps_its_connections() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(NODES.len()).await?;
+    let web = segment.expose("web", &VIPS, segment.nodes()).await?;
+    let other = segment.expose("other", &[FLUSHED], segment.nodes()).await?;
+    segment.translate_like_kube_proxy(&VIPS).await?;
+    segment.start_announcers(&[])?;
+    move_to(&segment, "n1").await?;
+    for node in NODES {
+        segment.set_cordoned(node, false).await?;
+    }
+    let mut clients = clients(&segment, &VIPS).await?;
+    for policy in ["Local", "Cluster"] {
+        set_policy(&segment, &web, policy, "n1").await?;
+        clients.ensure_kept(&format!("policy {policy}, with a pod on each node")).await?;
+    }
+
+    // The owner of the default group keeps that for the other Service, so the addresses go back.
+    segment.set_endpoints("web", &["n2".to_owned()]).await?;
+    for (policy, owner) in [("Local", "n2"), ("Cluster", "n1"), ("Local", "n2")] {
+        set_policy(&segment, &web, policy, owner).await?;
+        clients.ensure_kept(&format!("policy {policy} and a move to {owner}")).await?;
+        clients.open(&segment, CLIENT, &VIPS, 5).await?;
+    }
+
+    other.delete().await?;
+    set_policy(&segment, &web, "Cluster", "n2").await?;
+    clients.ensure_kept("policy Cluster for the only Service").await
 }
 
 #[tokio::test]

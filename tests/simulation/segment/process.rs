@@ -277,7 +277,8 @@ impl Run {
                 Input::NeighborReceived { ip: gateway_ip(), mac, gratuitous: false }
             }
             Said::Echo(ip) => Input::EchoReceived { ip: *ip, mac },
-            Said::Ask(_) | Said::Ping(_) | Said::Other => Input::FrameReceived(mac),
+            Said::Ask(ip) => Input::ProbeReceived { ip: *ip, mac },
+            Said::Ping(_) | Said::Other => Input::FrameReceived(mac),
         };
         let clock = node.clock(now);
         let own = node.mac;
@@ -463,7 +464,7 @@ impl Run {
         self.note(|| format!("n{who} takes c{claim} in {epoch}: {cause:?}"));
         let moves = &mut self.outcome.moves;
         match cause {
-            TakeoverReason::Unowned => moves.free += 1,
+            TakeoverReason::Unowned | TakeoverReason::Regrouped => moves.free += 1,
             TakeoverReason::OwnerSilent(_) => moves.silence += 1,
             TakeoverReason::HandedOver(_) => moves.given += 1,
             TakeoverReason::Released(_) => moves.released += 1,

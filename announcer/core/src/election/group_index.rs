@@ -14,22 +14,51 @@ pub(super) struct GroupIndex {
     pub(super) provisional: BTreeSet<GroupId>,
     /// Groups whose addresses are leaving the interface, and when they count as released anyway.
     pub(super) releasing: BTreeMap<GroupId, Time>,
-    /// The wanted addresses on the segment, sorted.
-    by_vip: Vec<(Vip, GroupId)>,
+    pub(super) by_vip: GroupsByVip,
 }
 
 impl GroupIndex {
-    pub(super) fn set_wanted(&mut self, groups: &VipGroups) {
-        let vips =
-            groups.iter().flat_map(|(id, group)| group.l2_vips().iter().map(|vip| (*vip, *id)));
-        self.by_vip = vips.collect();
-        self.by_vip.sort_unstable();
-    }
-
     /// Returns the wanted groups that have `vip`.
     pub(super) fn groups_of(&self, vip: Vip) -> impl Iterator<Item = GroupId> {
-        let first = self.by_vip.partition_point(|(other, _)| *other < vip);
-        let from_first = self.by_vip.iter().skip(first);
+        self.by_vip.groups_of(vip)
+    }
+}
+
+/// The wanted addresses on the segment with their groups, sorted.
+#[derive(Debug, Clone, Default)]
+pub(super) struct GroupsByVip(Vec<(Vip, GroupId)>);
+
+impl GroupsByVip {
+    pub(super) fn new(groups: &VipGroups) -> Self {
+        let vips =
+            groups.iter().flat_map(|(id, group)| group.l2_vips().iter().map(|vip| (*vip, *id)));
+        let mut sorted = Vec::from_iter(vips);
+        sorted.sort_unstable();
+        Self(sorted)
+    }
+
+    /// Returns the groups that have `vip`.
+    pub(super) fn groups_of(&self, vip: Vip) -> impl Iterator<Item = GroupId> {
+        let first = self.0.partition_point(|(other, _)| *other < vip);
+        let from_first = self.0.iter().skip(first);
         from_first.map_while(move |(other, id)| (*other == vip).then_some(*id))
+    }
+
+    /// Returns the addresses that are in another group than in `old`, with the old and the new one.
+    pub(super) fn changes_since(&self, old: &Self) -> Vec<(Vip, GroupId, GroupId)> {
+        let mut changes = Vec::new();
+        // One pass over both lists: this runs with every edit, and there may be 10,000 addresses.
+        let mut current = self.0.iter().peekable();
+        for entry in &old.0 {
+            while current.next_if(|other| *other < entry).is_some() {}
+            if current.peek() == Some(&entry) {
+                continue;
+            }
+            let (vip, from) = *entry;
+            if let Some(to) = self.groups_of(vip).next() {
+                changes.push((vip, from, to));
+            }
+        }
+        changes
     }
 }

@@ -124,8 +124,17 @@ impl HelloElection {
             (None, Some(limit)) => self.better_owner(ranking, limit, is_new),
             (None, None) => best_candidate(ranking, |member, _| is_new(member.id)),
         };
+        let repeats_offers = now < held.repeats_offers_until && !self.desired.shutting_down;
         match successor {
             Some(to) => self.offer_handover(now, group_id, to, already_asked, on_refusal),
+            // The candidates may not have seen the edit that has made the group (E59).
+            None if repeats_offers && !already_asked.is_empty() => {
+                if let Some(held) = self.held_mut(group_id) {
+                    held.handover = None;
+                }
+                self.hello_queue.queue_statement(group_id);
+                self.consider_handover(now, group_id, group);
+            }
             None => self.on_no_successor(now, group_id, on_refusal),
         }
     }

@@ -2,13 +2,14 @@
 //! addresses have left the interface.
 
 use crate::election::peer_vips::Successors;
+use crate::election::regrouping::OldGroup;
 use crate::election::takeover::Takeover;
 use crate::election::timers::Timer;
 use crate::election::{
     ElectionEvent, GroupState, HelloElection, OurRole, OwnerState, ReleaseReason,
 };
-use crate::model::hello::{Epoch, GroupId};
-use crate::model::vip_groups::{OwnedGroup, TakeoverReason, VipGroup};
+use crate::model::hello::{Epoch, GroupId, GroupName};
+use crate::model::vip_groups::{NO_VIPS, OwnedGroup, TakeoverReason, VipGroup};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use types::address::Vip;
@@ -50,13 +51,15 @@ impl HelloElection {
         state.yielded_to_lease = false;
         state.lease_mismatch_since = None;
         // Addresses that the previous owner served are hardly in use by other hosts; new ones have to be probed first (E23, E25).
-        let inherited = match reason {
-            TakeoverReason::OwnerSilent(_) | TakeoverReason::HandedOver(_) => true,
-            TakeoverReason::Released(_) => !may_have_unheard_owner,
-            _ => false,
+        let previous_owner = match &reason {
+            TakeoverReason::OwnerSilent(node) | TakeoverReason::HandedOver(node) => Some(node),
+            TakeoverReason::Released(node) if !may_have_unheard_owner => Some(node),
+            _ => None,
         };
-        let mut free_vips = if inherited {
-            group.l2_vips().clone()
+        let mut free_vips = if let Some(node) = previous_owner {
+            // That owner may have been waiting for an address that has just joined the group (E59).
+            let vips = group.l2_vips().iter().copied();
+            vips.filter(|vip| !self.regrouping.may_be_elsewhere(now, *vip, node)).collect()
         } else {
             self.restart.left_to_kernel(group.l2_vips())
         };
@@ -155,7 +158,9 @@ impl HelloElection {
 
     pub(super) fn release_unwanted(&mut self, now: Time) {
         let mut unwanted = self.owned_groups();
-        unwanted.retain(|group_id| !self.desired.groups.contains_key(group_id));
+        unwanted.retain(|group_id| {
+            !self.desired.groups.contains_key(group_id) && !self.regrouping.keeps_claim(*group_id)
+        });
         for group_id in unwanted {
             self.release(now, group_id, ReleaseReason::NotNeeded);
         }
@@ -180,6 +185,7 @@ impl HelloElection {
             state.our_role = OurRole::NotOwner;
         }
         self.index.owned.remove(&group_id);
+        self.regrouping.on_release(group_id);
         self.flags.owned_changed = true;
         self.events.push(ElectionEvent::Released { group_id, reason });
         self.flags.needs_evaluation = true;
@@ -237,6 +243,7 @@ impl OwnerState {
             last_release_epoch: Epoch::default(),
             handover: None,
             next_handover_at: Time::START,
+            repeats_offers_until: Time::START,
             next_defense_at: Time::START,
             contested_at: None,
             provisional: None,
@@ -245,12 +252,13 @@ impl OwnerState {
         }
     }
 
-    fn installable_vips<'a>(&'a self, group: &'a VipGroup) -> impl Iterator<Item = &'a Vip> {
-        self.free_vips.intersection(group.l2_vips()).filter(|_| self.awaits_record_until.is_none())
+    fn installable_vips<'a>(&'a self, group: PublishedGroup<'a>) -> impl Iterator<Item = &'a Vip> {
+        let wanted = self.free_vips.intersection(group.wanted);
+        wanted.chain(group.leaving).filter(|_| self.awaits_record_until.is_none())
     }
 
     /// Returns the published state of this group.
-    pub(super) fn to_owned_group(&self, group: &VipGroup) -> OwnedGroup {
+    pub(super) fn to_owned_group(&self, group: PublishedGroup<'_>) -> OwnedGroup {
         OwnedGroup {
             name: group.name.clone(),
             epoch: self.epoch,
@@ -266,13 +274,40 @@ impl OwnerState {
     pub(super) fn is_published(
         &self,
         owned: &OwnedGroup,
-        group: &VipGroup,
+        group: PublishedGroup<'_>,
         vips_changed: bool,
     ) -> bool {
         self.epoch == owned.epoch
             && self.since == owned.since
             && self.reason == owned.reason
             && self.announce_generation == owned.announce_generation
-            && (!vips_changed || self.installable_vips(group).eq(&owned.vips))
+            && (!vips_changed || self.has_vips(&owned.vips, group))
+    }
+
+    fn has_vips(&self, vips: &BTreeSet<Vip>, group: PublishedGroup<'_>) -> bool {
+        if group.leaving.is_empty() {
+            return self.installable_vips(group).eq(vips);
+        }
+        BTreeSet::from_iter(self.installable_vips(group)).into_iter().eq(vips)
+    }
+}
+
+/// Name and addresses under which an owned group is published.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct PublishedGroup<'a> {
+    name: &'a GroupName,
+    wanted: &'a BTreeSet<Vip>,
+    /// Addresses that have left the group, and are still installed (E59).
+    leaving: &'a BTreeSet<Vip>,
+}
+
+impl<'a> PublishedGroup<'a> {
+    /// Returns `None` for a group that is not wanted, and has no leaving addresses.
+    pub(super) fn new(wanted: Option<&'a VipGroup>, old: Option<&'a OldGroup>) -> Option<Self> {
+        Some(Self {
+            name: wanted.map(|group| &group.name).or(old.map(|old| &old.name))?,
+            wanted: wanted.map_or(&NO_VIPS, VipGroup::l2_vips),
+            leaving: old.map_or(&NO_VIPS, |old| &old.leaving),
+        })
     }
 }

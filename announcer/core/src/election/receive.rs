@@ -1,6 +1,7 @@
 //! Handles input: hellos, ARP and NDP answers, other frames, and changes of the interface.
 
 use crate::election::address_probe::Responder;
+use crate::election::group_index::GroupsByVip;
 use crate::election::handover::install_timeout;
 use crate::election::provisional::CONFIRMATION_TIME;
 use crate::election::timers::Timer;
@@ -37,10 +38,12 @@ impl HelloElection {
         {
             self.hello_queue.mark_urgent();
         }
-        if !Arc::ptr_eq(&desired.groups, &self.desired.groups) {
-            self.index.set_wanted(&desired.groups);
+        let before = std::mem::replace(&mut self.desired, desired);
+        if !Arc::ptr_eq(&before.groups, &self.desired.groups) {
+            let by_vip = GroupsByVip::new(&self.desired.groups);
+            let old_index = std::mem::replace(&mut self.index.by_vip, by_vip);
+            self.note_regrouped_vips(now, &before.groups, &old_index);
         }
-        self.desired = desired;
         let desired = &self.desired.groups;
         self.connectivity
             .set_urgent(desired.values().any(|group| group.role == Role::ControlPlane));
@@ -287,6 +290,7 @@ impl HelloElection {
                 self.release(now, statement.group, ReleaseReason::HandedOver(hello.sender.clone()))
             }
             None => {
+                self.give_vips_if_epoch_skipped(statement.group, statement.epoch);
                 self.release(now, statement.group, ReleaseReason::HigherEpoch(hello.sender.clone()))
             }
         }
@@ -301,6 +305,7 @@ impl HelloElection {
             .is_some_and(|held| held.epoch < statement.epoch && held.handover.is_none());
         if has_higher_epoch {
             state.unowned_since = Some((now + REMOTE_OWNER_HOLD, TakeoverReason::Unowned));
+            self.give_vips_if_epoch_skipped(statement.group, statement.epoch);
             self.release(now, statement.group, ReleaseReason::HigherEpoch(hello.sender.clone()));
         }
     }
@@ -417,6 +422,9 @@ impl HelloElection {
         // The former owner, during a handover.
         if !is_member && self.interface.leased.contains(&(vip, mac)) {
             return;
+        }
+        if gratuitous {
+            self.on_regrouped_vip_announced(vip, mac);
         }
         // Other frames prove nothing: a former owner that keeps connections may send ARP requests from the address.
         if matches!(responder, Responder::Rival(_))

@@ -1,54 +1,367 @@
-//! Keeps addresses installed while they move from the default group to that of a pool or a subnet, so that their connections go on.
+//! Keeps an address on its node, or at least its connections, when an edit puts it into another group (E59).
 //!
-//! Only the default group stays owned when its addresses leave. Any other is released, and a node that has not seen the edit yet would
-//! take it over and install the addresses, too.
+//! ```text
+//!                            this node has the new group, or may take it
+//!   installed --edit--> leaving -------------------------------------------> installed in that group
+//!                          |
+//!                          `--- the owner of that group probes for it -----> removed; former owner
+//! ```
+//!
+//! Nodes see an edit at different times, and hellos do not say which addresses a group has. So a
+//! leaving address stays installed under its old group, and that group stays claimed although it
+//! may not be wanted any more. A node that has not seen the edit would otherwise take it over.
 
-use crate::election::HelloElection;
-use crate::model::hello::GroupId;
-use crate::model::vip_groups::{TakeoverReason, VipGroup};
+use crate::election::group_index::GroupsByVip;
+use crate::election::timers::Timer;
+use crate::election::{HelloElection, ReleaseReason};
+use crate::model::hello::{Epoch, GroupId, GroupName};
+use crate::model::vip_groups::{TakeoverReason, VipGroup, VipGroups};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
+use types::address::{MacAddress, Vip};
+use types::kubernetes::{NodeName, Role};
 use types::state_machine::Time;
 
+/// Time that the other nodes get to see an edit.
+const REGROUPING_TIME: Duration = Duration::from_secs(15);
+
+/// What this node remembers of addresses that have recently changed their group.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Regrouping {
+    /// Owned groups that addresses have left.
+    old_groups: BTreeMap<GroupId, OldGroup>,
+    /// Groups of leaving addresses in which no other node serves an address.
+    takeable: BTreeMap<GroupId, GroupAge>,
+    /// Groups whose owner has asked for a leaving address.
+    requested: BTreeSet<GroupId>,
+    /// Addresses that have left the group of another node: that node, and until when it counts as
+    /// having them.
+    elsewhere: BTreeMap<Vip, (NodeName, Time)>,
+    /// Addresses that this node has given away without an offer.
+    given: BTreeSet<Vip>,
+}
+
+/// An owned group that addresses have left.
+#[derive(Debug, Clone)]
+pub(super) struct OldGroup {
+    pub(super) name: GroupName,
+    /// Those of them that are still installed here, and not in an owned group.
+    pub(super) leaving: BTreeSet<Vip>,
+    until: Time,
+    /// This node is a former owner of all that are leaving.
+    is_given: bool,
+    /// The group was only claimed at the last evaluation.
+    was_unwanted: bool,
+}
+
+/// Whether a group was there before an edit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum GroupAge {
+    New,
+    Existing,
+}
+
+impl Regrouping {
+    /// Returns the group if it has leaving addresses.
+    pub(super) fn with_leaving_vips(&self, group_id: GroupId) -> Option<&OldGroup> {
+        self.old_groups.get(&group_id).filter(|old| !old.leaving.is_empty())
+    }
+
+    /// Returns whether an owned group stays claimed although it may not be wanted.
+    pub(super) fn keeps_claim(&self, group_id: GroupId) -> bool {
+        self.old_groups.contains_key(&group_id)
+    }
+
+    /// Handles the end of an ownership, which removes the leaving addresses, too.
+    pub(super) fn on_release(&mut self, group_id: GroupId) {
+        if let Some(old) = self.old_groups.remove(&group_id) {
+            self.given.extend(old.leaving);
+        }
+    }
+
+    /// Returns whether another node than `previous_owner` may have `vip` in its old group.
+    pub(super) fn may_be_elsewhere(&self, now: Time, vip: Vip, previous_owner: &NodeName) -> bool {
+        let known = self.elsewhere.get(&vip);
+        known.is_some_and(|(node, until)| node != previous_owner && now < *until)
+    }
+}
+
 impl HelloElection {
-    /// Takes over the groups whose addresses this node has had in the default group until now (E59). Call it before that group
-    /// forgets them.
-    pub(super) fn take_regrouped_addresses(&mut self, now: Time) {
-        if !self.flags.needs_address_check || !self.is_settled(now) || self.desired.shutting_down {
+    /// Returns the addresses that this node has given away without an offer since the last call.
+    /// It is their former owner.
+    pub fn take_given_vips(&mut self) -> BTreeSet<Vip> {
+        std::mem::take(&mut self.regrouping.given)
+    }
+
+    /// Records which addresses have changed their group. `old_groups` and `old_index` are what was
+    /// wanted until now.
+    pub(super) fn note_regrouped_vips(
+        &mut self,
+        now: Time,
+        old_groups: &VipGroups,
+        old_index: &GroupsByVip,
+    ) {
+        let Self { regrouping, index, .. } = self;
+        let is_wanted = |vip: &Vip| index.groups_of(*vip).next().is_some();
+        regrouping.elsewhere.retain(|vip, (_, until)| now < *until && is_wanted(vip));
+        regrouping.given.retain(is_wanted);
+
+        let mut new_groups = BTreeSet::new();
+        let mut left_groups = BTreeSet::new();
+        for (vip, from, to) in self.index.by_vip.changes_since(old_index) {
+            let Some(old_group) = old_groups.get(&from) else { continue };
+            let is_for_services = |group: &Arc<VipGroup>| group.role == Role::Services;
+            if is_for_services(old_group)
+                && self.desired.groups.get(&to).is_some_and(is_for_services)
+            {
+                self.note_departure(now, vip, from, old_group);
+                left_groups.insert(from);
+                new_groups.insert(to);
+            }
+        }
+        self.note_takeable_groups(&new_groups, old_groups, old_index);
+        // Of a group that is only claimed, nothing is known to be free when it is wanted again.
+        for group_id in left_groups {
+            if !self.desired.groups.contains_key(&group_id)
+                && let Some(held) = self.held_mut(group_id)
+            {
+                held.free_vips.clear();
+                held.handover = None;
+                self.hello_queue.queue_statement(group_id);
+            }
+        }
+    }
+
+    /// Records that `vip` has left the group `from`.
+    fn note_departure(&mut self, now: Time, vip: Vip, from: GroupId, group: &VipGroup) {
+        let until = now + REGROUPING_TIME;
+        let Some(held) = self.held_mut(from) else {
+            if let Some((owner, _)) = self.members.claimant(from, now) {
+                // After two edits in a row, the address may still be where it was before the first.
+                let known = self.regrouping.elsewhere.remove(&vip).map(|(node, _)| node);
+                let node = known.unwrap_or_else(|| owner.sender.node.clone());
+                self.regrouping.elsewhere.insert(vip, (node, until));
+            }
+            return;
+        };
+        let is_installed = held.free_vips.remove(&vip);
+        let old = self.regrouping.old_groups.entry(from).or_insert_with(|| OldGroup {
+            name: group.name.clone(),
+            leaving: BTreeSet::new(),
+            until,
+            is_given: false,
+            was_unwanted: false,
+        });
+        old.until = until;
+        if is_installed {
+            old.is_given = false;
+            old.leaving.insert(vip);
+            self.regrouping.elsewhere.remove(&vip);
+        }
+    }
+
+    /// Records which of `group_ids` this node can take without moving an address of another node.
+    fn note_takeable_groups(
+        &mut self,
+        group_ids: &BTreeSet<GroupId>,
+        old_groups: &VipGroups,
+        old_index: &GroupsByVip,
+    ) {
+        if group_ids.is_empty() {
             return;
         }
-        let groups = Arc::clone(&self.desired.groups);
-        for (group_id, group) in groups.iter() {
-            if !self.has_all_in_default_group(group) || !self.may_take_early(now, *group_id, group)
+        let mut here: BTreeSet<Vip> = BTreeSet::new();
+        for (group_id, old) in &self.regrouping.old_groups {
+            // A provisional owner may be the node that is cut off (E48).
+            if self.held(*group_id).is_some_and(|held| held.provisional.is_none()) {
+                here.extend(&old.leaving);
+            }
+        }
+        for group_id in group_ids {
+            let Some(group) = self.desired.groups.get(group_id) else { continue };
+            let is_new = |vip: Vip| old_index.groups_of(vip).next().is_none();
+            let vips = group.l2_vips();
+            if vips.is_disjoint(&here) || !vips.iter().all(|vip| here.contains(vip) || is_new(*vip))
             {
+                self.regrouping.takeable.remove(group_id);
+            } else if old_groups.contains_key(group_id) {
+                self.regrouping.takeable.insert(*group_id, GroupAge::Existing);
+            } else {
+                self.regrouping.takeable.insert(*group_id, GroupAge::New);
+            }
+        }
+    }
+
+    /// Handles a probe for `ip`. The owner of its group is ready to install the address.
+    pub(super) fn on_probe(&mut self, now: Time, ip: IpAddr, mac: MacAddress) {
+        self.on_other_frame(now, mac);
+        let Some((vip, group_id)) = self.new_group_of(ip) else { return };
+        let claimant = self.members.live_claimant(group_id, now);
+        if claimant.is_some_and(|(member, _)| member.macs.contains(&mac)) {
+            self.request_if_leaving(vip, group_id);
+        }
+    }
+
+    /// Handles an announcement of `vip` by the host at `mac`, which has installed it.
+    pub(super) fn on_regrouped_vip_announced(&mut self, vip: Vip, mac: MacAddress) {
+        if let Some((node, _)) = self.regrouping.elsewhere.get(&vip) {
+            let mut members = self.members.all();
+            if members.any(|member| member.macs.contains(&mac) && member.sender.node != *node) {
+                self.regrouping.elsewhere.remove(&vip);
+            }
+        }
+        if let Some((vip, group_id)) = self.new_group_of(vip.ip()) {
+            self.request_if_leaving(vip, group_id);
+        }
+    }
+
+    /// Returns the wanted group of `ip`, unless no address can be leaving.
+    fn new_group_of(&self, ip: IpAddr) -> Option<(Vip, GroupId)> {
+        if self.regrouping.old_groups.is_empty() {
+            return None;
+        }
+        let vip = Vip::new(ip).ok()?;
+        Some((vip, self.index.groups_of(vip).next()?))
+    }
+
+    fn request_if_leaving(&mut self, vip: Vip, group_id: GroupId) {
+        if self.regrouping.old_groups.values().any(|old| old.leaving.contains(&vip)) {
+            self.regrouping.requested.insert(group_id);
+            self.flags.needs_evaluation = true;
+        }
+    }
+
+    /// Handles the loss of an owned group to a claim in `epoch`. One that has skipped an epoch may
+    /// be from a node that has seen other edits, and does not know of all addresses in the group.
+    pub(super) fn give_vips_if_epoch_skipped(&mut self, group_id: GroupId, epoch: Epoch) {
+        let is_for_services =
+            self.desired.groups.get(&group_id).is_some_and(|group| group.role == Role::Services);
+        let Some(held) = self.groups.get(&group_id).and_then(|state| state.held()) else { return };
+        if is_for_services && held.provisional.is_none() && epoch > held.epoch.next() {
+            self.regrouping.given.extend(&held.free_vips);
+        }
+    }
+
+    /// Takes over the groups of leaving addresses where that is possible, and removes the addresses
+    /// that another node is ready for.
+    pub(super) fn settle_leaving_vips(&mut self, now: Time) {
+        if self.is_settled(now) && !self.desired.shutting_down {
+            self.take_new_groups(now);
+        }
+        let requested = std::mem::take(&mut self.regrouping.requested);
+        let mut old_groups = std::mem::take(&mut self.regrouping.old_groups);
+        let mut gets_owner = BTreeMap::new();
+        for old in old_groups.values_mut() {
+            let is_over = now >= old.until || self.desired.shutting_down;
+            let is_first_look = !std::mem::replace(&mut old.is_given, true);
+            for vip in std::mem::take(&mut old.leaving) {
+                let new_group = self.index.groups_of(vip).next();
+                if let Some(group_id) = new_group.filter(|id| self.index.owned.contains(id)) {
+                    self.keep_in_group(now, vip, group_id);
+                    continue;
+                }
+                let waits = new_group.is_some_and(|id| {
+                    let gets_owner =
+                        gets_owner.entry(id).or_insert_with(|| self.will_get_owner(now, id));
+                    *gets_owner && !is_over && !requested.contains(&id)
+                });
+                if waits {
+                    old.leaving.insert(vip);
+                } else {
+                    self.flags.vips_changed = true;
+                }
+                // Beforehand, too, so that the next owner has its rules before it has the address.
+                if is_first_look || !waits {
+                    self.regrouping.given.insert(vip);
+                }
+            }
+        }
+        self.regrouping.old_groups = old_groups;
+        self.end_old_claims(now);
+    }
+
+    /// Returns whether this node or a member will own the group. Any other node would take a leaving
+    /// address for that of a foreign host.
+    fn will_get_owner(&self, now: Time, group_id: GroupId) -> bool {
+        let Some(group) = self.desired.groups.get(&group_id) else { return false };
+        let has_candidate = self.regrouping.takeable.contains_key(&group_id)
+            || self.ranking(now, group_id, group).candidates().next().is_some();
+        has_candidate && self.lease(now, group_id).blocked_until().is_none()
+    }
+
+    /// Forgets the old groups whose time is over, and stops claiming those that are not wanted.
+    fn end_old_claims(&mut self, now: Time) {
+        for group_id in Vec::from_iter(self.regrouping.old_groups.keys().copied()) {
+            let is_wanted = self.desired.groups.contains_key(&group_id);
+            let is_empty = self.held(group_id).is_some_and(|held| held.free_vips.is_empty());
+            let Some(old) = self.regrouping.old_groups.get_mut(&group_id) else { continue };
+            // An edit has brought the group back with addresses of other nodes, which should get it.
+            let is_back = is_wanted && old.was_unwanted && is_empty && old.leaving.is_empty();
+            old.was_unwanted = !is_wanted;
+            if now < old.until && !self.desired.shutting_down && !is_back {
+                self.timers.set_no_later(Timer::Evaluation, old.until);
+                continue;
+            }
+            self.regrouping.old_groups.remove(&group_id);
+            if !is_wanted || is_back {
+                self.release(now, group_id, ReleaseReason::NotNeeded);
+                // After "released" the next owner would install the addresses without probes (E25).
+                self.index.releasing.remove(&group_id);
+                // The others have forgotten its epoch, which would outrank their early takeover.
+                self.groups.remove(&group_id);
+                self.hello_queue.mark_urgent();
+            }
+        }
+    }
+
+    fn keep_in_group(&mut self, now: Time, vip: Vip, group_id: GroupId) {
+        let Some(held) = self.held_mut(group_id) else { return };
+        held.free_vips.insert(vip);
+        held.repeats_offers_until = now + REGROUPING_TIME;
+        self.flags.vips_changed = true;
+        self.flags.may_hand_over = true;
+    }
+
+    fn take_new_groups(&mut self, now: Time) {
+        let groups = Arc::clone(&self.desired.groups);
+        for (group_id, age) in std::mem::take(&mut self.regrouping.takeable) {
+            let Some(group) = groups.get(&group_id) else { continue };
+            if !self.may_take_early(now, group_id, group, age) {
                 continue;
             }
             // One epoch is left out: the first in rank may be taking the group at this moment.
-            let claimed_epoch = self.members.highest_epoch(*group_id);
-            let state = self.group_mut(*group_id);
-            state.highest_epoch = state.highest_epoch.max(claimed_epoch).next();
-            self.take_over(now, *group_id, group, TakeoverReason::Unowned.into());
-            if let Some(held) = self.held_mut(*group_id) {
-                held.free_vips.clone_from(group.l2_vips());
-            }
+            let claimed = self.members.highest_epoch(group_id);
+            let record = self.lease(now, group_id).record();
+            let recorded = record.and_then(|record| record.holder.epoch()).unwrap_or_default();
+            let state = self.group_mut(group_id);
+            state.highest_epoch = state.highest_epoch.max(claimed).max(recorded).next();
+            self.take_over(now, group_id, group, TakeoverReason::Regrouped.into());
         }
     }
 
-    /// Returns whether this node has all addresses of `group`. A member that claims the group is then only waiting for them.
-    fn has_all_in_default_group(&self, group: &VipGroup) -> bool {
-        let Some(default_id) = self.desired.candidate_groups.services else { return false };
-        let Some(held) = self.held(default_id) else { return false };
-        held.provisional.is_none()
-            && group.name.is_of_pool_or_subnet()
-            && !group.l2_vips().is_empty()
-            && group.l2_vips().is_subset(&held.free_vips)
-    }
-
-    fn may_take_early(&self, now: Time, group_id: GroupId, group: &VipGroup) -> bool {
+    fn may_take_early(
+        &self,
+        now: Time,
+        group_id: GroupId,
+        group: &VipGroup,
+        age: GroupAge,
+    ) -> bool {
+        if self.held(group_id).is_some() || self.lease(now, group_id).blocked_until().is_some() {
+            return false;
+        }
         let ranking = self.ranking(now, group_id, group);
-        // A node that is no candidate takes the group only to hand it over (E28).
-        let has_candidate = ranking.our_key().is_some() || ranking.candidates().next().is_some();
-        has_candidate
-            && self.held(group_id).is_none()
-            && self.lease(now, group_id).blocked_until().is_none()
+        let best = ranking.candidates().map(|(_, key)| key.health_with_access).min();
+        match (ranking.our_key(), age) {
+            (Some(_), GroupAge::New) => true,
+            // A node that is no candidate takes the group only to hand it over (E28).
+            (None, GroupAge::New) => best.is_some(),
+            // A successor that has not seen the edit would accept the group without the addresses.
+            (Some(ours), GroupAge::Existing) => {
+                best.is_none_or(|best| ours.health_with_access <= best)
+            }
+            (None, GroupAge::Existing) => false,
+        }
     }
 }

@@ -49,7 +49,7 @@ impl HelloElection {
         for member in self.members.all().filter(|member| member.macs.contains(&mac)) {
             // Between two owners of one group the epoch decides (E21).
             let groups_alike = self.index.groups_of(vip).any(|id| member.claim_for(id).is_some());
-            if groups_alike || self.may_be_releasing(now, group_id, member) {
+            if groups_alike || self.may_be_releasing(now, group_id, vip, member) {
                 return None;
             }
             if member.has_claims()
@@ -63,12 +63,15 @@ impl HelloElection {
     }
 
     /// Returns whether this node has got the group from `member` so recently that its kernel, or a switch in its name, may still answer.
-    fn may_be_releasing(&self, now: Time, group_id: GroupId, member: &Member) -> bool {
+    fn may_be_releasing(&self, now: Time, group_id: GroupId, vip: Vip, member: &Member) -> bool {
         let Some(state) = self.groups.get(&group_id) else { return false };
         let (Some(held), Some(previous)) = (state.held(), &state.observed_owner) else {
             return false;
         };
-        previous.owner == member.id && now < held.since + self.options.fence_time + RELEASE_TIMEOUT
+        // An address that is still probed may have stayed on that member, in another group (E59).
+        held.free_vips.contains(&vip)
+            && previous.owner == member.id
+            && now < held.since + self.options.fence_time + RELEASE_TIMEOUT
     }
 
     /// Records that the rival at `mac` has `vip`, if this node has it installed as well (E57).

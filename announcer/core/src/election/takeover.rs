@@ -82,8 +82,8 @@ impl HelloElection {
         self.flags.has_first_rank = false;
         self.timers.stop(Timer::Evaluation);
         self.update_heard_members(now);
+        self.settle_leaving_vips(now);
         self.release_unwanted(now);
-        self.take_regrouped_addresses(now);
         self.sync_probes_and_install_state(now);
         self.end_waits_for_records(now);
         if !self.is_settled(now) {

@@ -209,8 +209,12 @@ impl HelloElection {
             hello.statements.iter().filter(|statement| statement.state == ReportedState::Acquiring);
         let mut acquired = acquired.filter_map(|statement| self.held(statement.group));
         let takes_unowned = acquired.any(|held| {
-            matches!(held.reason, TakeoverReason::Unowned | TakeoverReason::OwnerSilent(_))
-                && now.since(held.since) < self.options.interval
+            matches!(
+                held.reason,
+                TakeoverReason::Unowned
+                    | TakeoverReason::Regrouped
+                    | TakeoverReason::OwnerSilent(_)
+            ) && now.since(held.since) < self.options.interval
         });
         let others = self.members.all().take(if takes_unowned { MAX_TAKEOVER_UNICASTS } else { 0 });
         not_receiving.chain(suspects).chain(others).map(|member| member.mac).collect()

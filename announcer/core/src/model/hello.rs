@@ -222,13 +222,6 @@ impl ReportedState {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct GroupName(pub String);
 
-impl GroupName {
-    /// Returns whether the group is named after a pool, or after a subnet that only some nodes have.
-    pub(crate) fn is_of_pool_or_subnet(&self) -> bool {
-        ["@pool:", "@in:", "@auto:"].into_iter().any(|part| self.0.contains(part))
-    }
-}
-
 impl fmt::Display for GroupName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)

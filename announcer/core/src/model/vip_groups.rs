@@ -31,7 +31,7 @@ pub struct VipGroup {
 }
 
 /// L2 addresses of a group that is reached by routes.
-static NO_VIPS: BTreeSet<Vip> = BTreeSet::new();
+pub(crate) static NO_VIPS: BTreeSet<Vip> = BTreeSet::new();
 
 impl VipGroup {
     /// Returns the addresses that the owner announces on the segment.
@@ -151,6 +151,8 @@ pub enum TakeoverReason {
     LeaseExpired,
     /// This node was the owner before the process restarted, and its kernel went on answering.
     Restarted,
+    /// This node had the addresses in another group until an edit, so none has moved.
+    Regrouped,
 }
 
 impl TakeoverReason {
@@ -162,7 +164,7 @@ impl TakeoverReason {
     #[must_use]
     pub const fn label(&self) -> &'static str {
         match self {
-            Self::Unowned => "free",
+            Self::Unowned | Self::Regrouped => "free",
             Self::OwnerSilent(_) => "silence",
             Self::HandedOver(_) => "given",
             Self::Released(_) => "released",
@@ -182,6 +184,7 @@ impl fmt::Display for TakeoverReason {
             Self::Released(node) => write!(f, "released by {node}"),
             Self::LeaseExpired => f.write_str("Lease expired, no hello from any node"),
             Self::Restarted => f.write_str("kube-vip restarted on this node"),
+            Self::Regrouped => f.write_str("this node had the addresses in another group"),
         }
     }
 }

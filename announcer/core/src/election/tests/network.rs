@@ -285,6 +285,9 @@ impl SimulatedNetwork {
                         && to.is_none_or(|to| to == node.mac)
                 });
                 let answers: Vec<_> = answers.map(|(_, node)| node.mac).collect();
+                for node in self.receivers(from, to) {
+                    node.election.handle_input(now, Input::ProbeReceived { ip, mac });
+                }
                 for mac in answers {
                     let answer = Input::NeighborReceived { ip, mac, gratuitous: false };
                     self.nodes[from].election.handle_input(now, answer);

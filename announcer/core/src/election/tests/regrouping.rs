@@ -1,11 +1,13 @@
-//! An address moves from the default group to that of a pool.
+//! An edit puts an address into another group.
 
 use super::network::{MS, SimulatedNetwork, default_group_id};
 use super::{SECOND, three_nodes_with_owner};
 use crate::model::hello::{GroupId, GroupName};
 use crate::model::vip_groups::{EligibleNodes, TakeoverReason, VipGroup};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use types::address::Vip;
 use types::kubernetes::{NodeHealth, NodeName};
 
 fn pool_group_name() -> GroupName {
@@ -60,4 +62,78 @@ fn owner_that_is_no_candidate_of_the_pool_hands_the_address_over() {
     let groups = &network.nodes[other].election.ownership().groups;
     let reason = &groups[&GroupId::from(&pool_group_name())].reason;
     assert_eq!(*reason, TakeoverReason::HandedOver(NodeName(format!("n{owner}"))));
+}
+
+/// Puts the address of the pool back into the default group.
+fn see_no_pool(network: &mut SimulatedNetwork, viewer: usize) {
+    network.set_desired(viewer, |desired| {
+        let groups = Arc::make_mut(&mut desired.groups);
+        let pool = groups.remove(&GroupId::from(&pool_group_name())).unwrap();
+        Arc::make_mut(groups.get_mut(&default_group_id()).unwrap()).vips.extend(&pool.vips);
+    });
+}
+
+/// Returns three nodes, the owner of the default group, and another node that has the pool.
+fn pool_on_another_node() -> (SimulatedNetwork, usize, usize) {
+    let (mut network, owner) = three_nodes_with_owner();
+    let other = (owner + 1) % 3;
+    let nodes = Arc::new([(NodeName(format!("n{other}")), NodeHealth::HEALTHY)].into());
+    for viewer in 0..3 {
+        see_pool(&mut network, viewer, EligibleNodes::Only(Arc::clone(&nodes)));
+    }
+    network.run(SECOND * 20);
+    assert_eq!(holders(&network), [other]);
+    (network, owner, other)
+}
+
+fn add_second_address(network: &mut SimulatedNetwork, viewer: usize) -> Vip {
+    let vip = "192.0.2.8".parse().unwrap();
+    network.set_desired(viewer, |desired| {
+        let groups = Arc::make_mut(&mut desired.groups);
+        Arc::make_mut(groups.get_mut(&default_group_id()).unwrap()).vips.insert(vip);
+    });
+    network.run(SECOND);
+    vip
+}
+
+#[test]
+fn nodes_that_never_see_the_edit_leave_the_address_to_its_node() {
+    let (mut network, owner) = three_nodes_with_owner();
+    for viewer in 0..3 {
+        see_pool(&mut network, viewer, EligibleNodes::All);
+    }
+    network.run(SECOND * 20);
+    see_no_pool(&mut network, owner);
+    for _ in 0..25_000 {
+        network.run(MS);
+        assert_eq!(holders(&network), [owner]);
+    }
+    let claims = network.nodes[owner].election.owned_groups();
+    assert_eq!(claims, [default_group_id()].into());
+}
+
+#[test]
+fn address_waits_15_seconds_for_the_owner_of_a_group_with_other_addresses() {
+    let (mut network, owner, other) = pool_on_another_node();
+    for viewer in 0..3 {
+        add_second_address(&mut network, viewer);
+    }
+    let vips = network.nodes[other].installed_vips.clone();
+    see_no_pool(&mut network, other);
+    network.run(SECOND * 14);
+    assert_eq!(network.nodes[other].installed_vips, vips);
+    assert_eq!(network.nodes[other].election.take_given_vips(), vips);
+    network.run(SECOND * 2);
+    assert_eq!(network.nodes[other].installed_vips, BTreeSet::new());
+    assert_eq!(network.owner(), owner);
+}
+
+#[test]
+fn owner_that_loses_its_group_to_an_earlier_view_is_a_former_owner() {
+    let (mut network, owner, other) = pool_on_another_node();
+    let second = add_second_address(&mut network, owner);
+    see_no_pool(&mut network, other);
+    network.run(SECOND);
+    assert_eq!(network.owner(), other);
+    assert_eq!(network.nodes[owner].election.take_given_vips(), [second].into());
 }

@@ -25,7 +25,7 @@ fn holders(network: &SimulatedNetwork) -> Vec<usize> {
 }
 
 #[test]
-fn address_stays_with_its_owner_until_that_regroups_it_too() {
+fn address_stays_with_its_owner_until_that_removes_it() {
     let (mut network, owner) = three_nodes_with_owner();
     let other = (owner + 1) % 3;
     regroup(&mut network, other);
@@ -42,7 +42,11 @@ fn address_stays_with_its_owner_until_that_regroups_it_too() {
     assert!(!events.iter().any(|event| matches!(event, ElectionEvent::AddressConflict { .. })));
     assert!(events.iter().any(|event| matches!(event, ElectionEvent::AddressInOtherGroup { .. })));
 
-    regroup(&mut network, owner);
+    // As a node of version 0.4.0 does when it sees the edit.
+    network.set_desired(owner, |desired| {
+        let groups = Arc::make_mut(&mut desired.groups);
+        Arc::make_mut(groups.get_mut(&default_group_id()).unwrap()).vips.clear();
+    });
     network.run(SECOND);
     assert_eq!(holders(&network), [other]);
 }
