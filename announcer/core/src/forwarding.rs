@@ -85,6 +85,8 @@ pub enum Input {
     PlanChanged(ForwardingPlan),
     /// The election has settled, or this node owns other groups.
     OwnershipChanged(BTreeSet<GroupId>),
+    /// The layer 2 VIPs that the election has on this node have changed.
+    InstalledVipsChanged(BTreeSet<Vip>),
     /// This node gives these VIPs away without an offer, because they have changed their group.
     VipsGiven(BTreeSet<Vip>),
     /// An ARP message or neighbor advertisement from this address was received.
@@ -125,6 +127,8 @@ pub struct Forwarder {
     plan: ForwardingPlan,
     /// Owned groups; `None` until the election has settled.
     owned: Option<BTreeSet<GroupId>>,
+    /// Layer 2 VIPs on this node; `None` until they are reported.
+    installed_vips: Option<BTreeSet<Vip>>,
     peers: Peers,
     budget: ArpBudget,
     /// VIPs that this node has given away, and when.
@@ -185,6 +189,7 @@ impl Forwarder {
             hello_interval,
             plan: ForwardingPlan::default(),
             owned: None,
+            installed_vips: None,
             budget: ArpBudget::default(),
             peers: Peers::from_rules(now, inherited),
             former: inherited.former.keys().map(|vip| (*vip, now)).collect(),
@@ -345,8 +350,12 @@ impl Forwarder {
         if self.former.is_empty() {
             return;
         }
-        let owned: BTreeSet<Vip> =
+        let mut owned: BTreeSet<Vip> =
             self.plan.l2_vips(self.owned.iter().flatten()).copied().collect();
+        // A VIP that has just joined an owned group is still on the node that forwards to this one.
+        if let Some(installed) = &self.installed_vips {
+            owned.retain(|vip| installed.contains(vip));
+        }
         let forwarded = self.peers.all_buckets();
         self.remove_former_vips(now, |this, vip, age| {
             let is_back = owned.contains(&vip)
@@ -553,6 +562,7 @@ impl StateMachine for Forwarder {
                     self.schedule_update(now);
                 }
             }
+            Input::InstalledVipsChanged(vips) => self.installed_vips = Some(vips),
             Input::VipsGiven(vips) => {
                 let kept = vips.into_iter().filter(|vip| self.plan.keeps_connections_of(*vip));
                 self.add_former_vips(now, &Vec::from_iter(kept));

@@ -170,6 +170,8 @@ impl ForwarderDriver {
                 now,
                 Input::OwnershipChanged(ownership.groups.keys().copied().collect()),
             );
+            let vips = ownership.groups.values().flat_map(|group| &group.vips);
+            self.handle_input(now, Input::InstalledVipsChanged(vips.copied().collect()));
         }
         let table = self.inputs.tables_rx.borrow().get(&self.interface).cloned();
         if let Some(table) = table {

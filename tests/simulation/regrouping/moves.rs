@@ -146,6 +146,8 @@ impl Host {
         let given = self.node.election.take_given_vips();
         self.forwarder.handle_input(now, forwarding::Input::OwnershipChanged(owned));
         self.forwarder.handle_input(now, forwarding::Input::VipsGiven(given));
+        let installed = self.node.vips.keys().copied().collect();
+        self.forwarder.handle_input(now, forwarding::Input::InstalledVipsChanged(installed));
         for frame in sent.iter_mut().skip(first) {
             if let Payload::ForElection(input) = &mut frame.payload
                 && let Input::HelloReceived { hello, .. } = input.as_mut()

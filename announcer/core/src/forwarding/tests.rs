@@ -110,3 +110,17 @@ fn inherited_layer2_rules_stay_until_the_election_has_settled() {
     assert_eq!(forwarder.rules().unwrap().next_hops, inherited.next_hops);
     assert!(forwarder.wanted_buckets().1.contains(LAYER2.parse().unwrap()));
 }
+
+#[test]
+fn former_owner_stays_one_until_a_vip_of_its_group_is_installed() {
+    let mut forwarder = start(false, "198.51.100.1", &ForwardingRules::default());
+    forwarder.handle_input(Time::START, Input::OwnershipChanged([POOL_GROUP].into()));
+    forwarder.handle_input(Time::START, Input::InstalledVipsChanged(BTreeSet::new()));
+    forwarder.handle_input(Time::START, Input::VipsGiven(vips(&[LAYER2])));
+    forwarder.handle_timeout(Time::at(SECOND * 3));
+    assert!(forwarder.ring_state().has_former);
+
+    forwarder.handle_input(Time::at(SECOND * 3), Input::InstalledVipsChanged(vips(&[LAYER2])));
+    forwarder.handle_timeout(Time::at(SECOND * 4));
+    assert!(!forwarder.ring_state().has_former);
+}
