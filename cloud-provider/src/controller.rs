@@ -41,7 +41,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use types::annotations::{
-    ALLOCATED_FOR, ALLOCATED_FROM, ANNOUNCED_BY_POOL, CLEANUP_FINALIZER, FENCE,
+    ALLOCATED_FOR, ALLOCATED_FROM, ALLOCATION, ANNOUNCED_BY_POOL, CLEANUP_FINALIZER, FENCE,
     IMPLEMENTATION_LABEL, LOADBALANCER_IPS, REFUSED_ADDRESSES, SERVICE_INTERFACE,
 };
 use types::kubernetes::{ObjectKey, ResourceVersion, ServiceKey};
@@ -385,6 +385,7 @@ impl VersionedPatch for AddressPatch {
             field_edit(FENCE, &write.fence),
             field_edit(ALLOCATED_FROM, &write.allocated_from),
             field_edit(ALLOCATED_FOR, &write.allocated_for),
+            field_edit(ALLOCATION, &write.record),
             field_edit(REFUSED_ADDRESSES, &write.refused_addresses),
             field_edit(ANNOUNCED_BY_POOL, &write.pool_mark),
         ];
@@ -426,6 +427,9 @@ impl Display for AddressPatch {
             {
                 f.write_str("removed finalizer")
             }
+            (Edit::Keep, None) if self.write.load_balancer_ip != Edit::Keep => {
+                f.write_str("updated spec.loadBalancerIP")
+            }
             (Edit::Keep, None)
                 if self.write.allocated_from != Edit::Keep
                     || self.write.allocated_for != Edit::Keep =>
@@ -437,6 +441,11 @@ impl Display for AddressPatch {
             }
             (Edit::Keep, None) if self.write.pool_mark != Edit::Keep => {
                 write!(f, "updated {ANNOUNCED_BY_POOL}")
+            }
+            (Edit::Keep, None)
+                if self.write.record != Edit::Keep && self.write.label == Edit::Keep =>
+            {
+                write!(f, "updated {ALLOCATION}")
             }
             (Edit::Keep, _) => f.write_str("added label and finalizer"),
         }
@@ -507,7 +516,7 @@ pub enum AllocationWarning {
     Refused(Refusal),
     /// The Service keeps an address that is not in its pool any more; with the message.
     OutsidePool(String),
-    /// The Service has other addresses than an annotation requests; with the message.
+    /// The Service has other addresses than one of its fields asks for; with the message.
     RequestNotMet(String),
 }
 
@@ -519,7 +528,11 @@ impl AllocationWarning {
             return Some(Self::Refused(refusal.clone()));
         }
         if let Some(message) = plan.outside_pool.get(key) {
-            return Some(Self::OutsidePool(message.clone()));
+            // This Warning lasts, and must not hide why a later edit has no effect.
+            return Some(Self::OutsidePool(match plan.unmet_requests.get(key) {
+                Some(unmet) => format!("{message}. Also, {unmet}"),
+                None => message.clone(),
+            }));
         }
         plan.unmet_requests.get(key).cloned().map(Self::RequestNotMet)
     }

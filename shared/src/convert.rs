@@ -20,18 +20,19 @@ use std::net::{IpAddr, SocketAddr};
 use types::address::Family;
 use types::allocation::AllocationOptions;
 use types::annotations::{
-    CLEANUP_FINALIZER, DSR, EXCLUDE_NODE_LABEL, FENCE, FLUSH_CONNTRACK, FORCE_PER_SERVICE_ELECTION,
-    HAS_IP_LABEL, IGNORE, IGNORE_SERVICE_SECURITY, IMPLEMENTATION, IMPLEMENTATION_LABEL,
-    LEASE_NAME, LOADBALANCER_IPS, METAL_FACILITY, METAL_METRO, METALLB_DISABLED_POOL, METALLB_POOL,
-    SERVICE_INTERFACE, SERVICE_PROVIDED_LABEL, SERVICE_VLAN, VIP_HOST, WITHOUT_ENDPOINTS,
+    ALLOCATION, CLEANUP_FINALIZER, DSR, EXCLUDE_NODE_LABEL, FENCE, FLUSH_CONNTRACK,
+    FORCE_PER_SERVICE_ELECTION, HAS_IP_LABEL, IGNORE, IGNORE_SERVICE_SECURITY, IMPLEMENTATION,
+    IMPLEMENTATION_LABEL, LEASE_NAME, LOADBALANCER_IPS, METAL_FACILITY, METAL_METRO,
+    METALLB_DISABLED_POOL, METALLB_POOL, SERVICE_INTERFACE, SERVICE_PROVIDED_LABEL, SERVICE_VLAN,
+    VIP_HOST, WITHOUT_ENDPOINTS,
 };
 use types::bgp::service_annotations::ServiceBgpAttributes;
 use types::dhcp::DhcpAnnotations;
 use types::egress::EgressOptions;
 use types::kubernetes::{
     AppliedFields, DsrOptions, DsrRequest, EndpointAddresses, EndpointSlice, FamilyPolicy, Ingress,
-    Node, NodeHealth, NodeName, ObjectKey, Protocol, ResourceVersion, Service, ServiceOptions,
-    ServicePort, ServiceType, TrafficPolicy, VlanRequest,
+    Node, NodeHealth, NodeName, ObjectKey, Protocol, ProviderFields, ResourceVersion, Service,
+    ServiceOptions, ServicePort, ServiceType, TrafficPolicy, VlanRequest,
 };
 use types::labels::Labels;
 use types::metal::Location;
@@ -73,7 +74,7 @@ pub fn convert_service(mut object: ServiceObject) -> Service {
     let has_vip = entries.iter().any(|entry| entry.ip_mode.as_deref() == Some("VIP"));
     let (proxies, own): (Vec<_>, Vec<_>) =
         entries.iter().partition(|entry| has_vip && entry.ip_mode.as_deref() == Some("Proxy"));
-    let options = service_options(&annotations, &labels, &spec, applied);
+    let options = service_options(&annotations, &labels, &spec, applied, object.by_provider);
     Service {
         key: ObjectKey::new(
             metadata.namespace.unwrap_or_default(),
@@ -132,6 +133,7 @@ fn service_options(
     labels: &BTreeMap<String, String>,
     spec: &core::ServiceSpec,
     applied: AppliedFields,
+    by_provider: ProviderFields,
 ) -> ServiceOptions {
     let text = |name| annotations.get(name).filter(|text| !text.is_empty()).cloned();
     let location = text(METAL_METRO).map(Location::Metro);
@@ -153,6 +155,8 @@ fn service_options(
             .is_some_and(|pool| pool == METALLB_DISABLED_POOL),
         location: location.map(Box::new),
         applied,
+        by_provider,
+        allocation_record: annotations.get(ALLOCATION).map(|text| text.as_str().into()),
         egress: EgressOptions::parse(annotations).map(Box::new),
         allocation: AllocationOptions::read(annotations, spec.selector.as_ref()).map(Box::new),
         labels: selectable_labels(labels, spec),

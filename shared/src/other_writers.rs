@@ -8,11 +8,10 @@ use k8s_openapi::api::core::v1::{Node, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{Api, Client};
 use serde_json::Value;
+use types::annotations::FIELD_MANAGER;
 use types::kubernetes::{NodeName, ServiceKey};
 
 const REASON: &str = "UpdateUndone";
-/// The field manager of both programs. The API server takes it from the user agent.
-const OWN_MANAGER: &str = "kube-vip";
 /// Most field managers in one message.
 const MAX_MANAGERS: usize = 3;
 
@@ -94,7 +93,7 @@ fn other_managers(metadata: &ObjectMeta) -> Vec<&str> {
     entries.sort_by_key(|entry| entry.time.as_ref().map(|time| time.0));
     let mut managers = Vec::new();
     for manager in entries.into_iter().rev().filter_map(|entry| entry.manager.as_deref()) {
-        if manager != OWN_MANAGER && !managers.contains(&manager) {
+        if manager != FIELD_MANAGER && !managers.contains(&manager) {
             managers.push(manager);
         }
     }

@@ -13,7 +13,7 @@ use tests::cluster::service::{NewService, TestService, allocated, reported};
 use tests::cluster::{LATER, SOON, wait};
 use tests::local::cloud_provider_with;
 use tests::process::Running;
-use types::annotations::LOADBALANCER_IPS;
+use types::annotations::{ALLOCATION, LOADBALANCER_IPS};
 
 const NAMESPACE: &str = "default";
 /// The class of a provider in class mode that is told no other.
@@ -199,6 +199,24 @@ async fn edited_address_moves_and_frees_the_old_one() -> Result<()> {
     scene.has(&pooled, &["198.51.100.14"]).await?;
     let last = scene.expose("last").await?;
     scene.has(&last, &["198.51.100.8"]).await
+}
+
+#[tokio::test]
+async fn edits_while_no_provider_runs_take_effect() -> Result<()> {
+    let pools = json!({"cidr-global": "198.51.100.8/29,2001:db8:51::8/125"});
+    let mut scene = Scenario::set(&pools, None).await?;
+    let recorded = scene.expose("recorded").await?;
+    scene.has(&recorded, &["198.51.100.8"]).await?;
+    let older = scene.expose("older").await?;
+    scene.has(&older, &["198.51.100.9"]).await?;
+    scene.stop().await?;
+    // As after 0.4.0, only the field managers show who has written what.
+    older.change(&json!({"metadata": {"annotations": {ALLOCATION: null}}})).await?;
+    older.change(&json!({"spec": {"loadBalancerIP": "198.51.100.14"}})).await?;
+    recorded.change(&json!({"spec": {"ipFamilyPolicy": "RequireDualStack"}})).await?;
+    scene.start()?;
+    scene.has(&older, &["198.51.100.14"]).await?;
+    scene.has(&recorded, &["198.51.100.8", "2001:db8:51::8"]).await
 }
 
 #[tokio::test]

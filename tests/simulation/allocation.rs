@@ -12,8 +12,11 @@
 //!
 //! What must hold: at no moment do two lead; no write gives a Service an address that another one was given and has,
 //! unless the two may share it; and once nothing fails any more, every Service has what it should or is refused
-//! rightly, nothing is written any more, and every address that nobody has can be given.
+//! rightly, nothing is written any more, and every address that nobody has can be given. A Service that lacks what one
+//! of its fields asks for has a Warning, and a provider that starts afresh has nothing to write either.
+//! [`edit_rounds`] compares the same edits with and without a leader.
 
+pub mod edit_rounds;
 mod elections;
 mod expected;
 mod fault_mix;

@@ -165,13 +165,25 @@ fn allocation_goes_on_beside_a_dead_webhook_and_an_operator() -> Result<()> {
 }
 
 #[test]
+fn allocation_follows_edits_alike_with_and_without_a_leader() -> Result<()> {
+    if let Some(seed) = number("SEED")? {
+        return Ok(allocation::edit_rounds::run(seed)?);
+    }
+    for seed in 0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / 4 {
+        allocation::edit_rounds::run(seed)?;
+    }
+    Ok(())
+}
+
+#[test]
 fn checker_notices_duplicate_allocation() {
     let careless = [
         Circumstances { compares: false, ..Circumstances::USUAL },
         Circumstances { compares: false, checks_leadership: false, ..Circumstances::USUAL },
     ];
     for circumstances in careless {
-        let noticed = (0..300).any(|seed| allocation::run(seed, circumstances).is_err());
+        // About one seed in 200 has such a write, and each change of the provider draws other runs.
+        let noticed = (0..1500).any(|seed| allocation::run(seed, circumstances).is_err());
         assert!(noticed, "{circumstances:?}");
     }
 }

@@ -43,6 +43,7 @@ const SIMULATIONS: [(&str, Simulation); 16] = [
     ("edits", |seed| edits::run(seed, edits::Circumstances::default())),
     ("pool-edits", |seed| edits::run(seed, edits::Circumstances::POOLS)),
     ("allocation", |seed| allocation::run(seed, allocation::Circumstances::USUAL).map(drop)),
+    ("service-edits", allocation::edit_rounds::run),
     ("named-pools", |seed| allocation::run(seed, NAMED_POOLS).map(drop)),
     ("other-programs", |seed| allocation::run(seed, OTHER_PROGRAMS).map(drop)),
 ];

@@ -105,7 +105,7 @@ impl IpamState {
         let mut adopted: Vec<AddressRequest> = Vec::new();
         let mut vips = Vec::new();
         // The status of a replaced Service is empty without endpoints, and lags behind a move.
-        if record.request_before_replacement().is_some() {
+        if record.request_before_replacement.is_some() {
             vips.extend(record.owned.iter().copied());
             vips.retain(|vip| !self.is_used(*vip, Some(&service.key)));
         }
@@ -129,7 +129,7 @@ impl IpamState {
     fn may_adopt(&self, record: &ServiceRecord, pools: &Pools, pool: &Pool, vip: Vip) -> bool {
         let service = &record.service;
         // Users remove the addresses that we wrote, or request another pool, to get an address of the right pool.
-        let is_replaced = record.request_before_replacement().is_some();
+        let is_replaced = record.request_before_replacement.is_some();
         if service.is_managed || (record.has_edited_request() && !is_replaced) {
             let candidates =
                 candidate_pools(pools, &self.automatic_pools, service, None).unwrap_or_default();

@@ -9,8 +9,9 @@
 //! A fencing update may keep failing, for example while an admission webhook is down. That does not prove that a late write
 //! fails, too, so the other Services wait for it, but only for [`LATE_WRITE_TIMEOUT`].
 
+use crate::allocation_record::accepted_vips;
 use crate::service_write::ServiceWrite;
-use crate::state::{IpamState, annotated_vips};
+use crate::state::IpamState;
 use std::time::Duration;
 use types::kubernetes::{ResourceVersion, Service, ServiceKey};
 
@@ -85,7 +86,7 @@ impl IpamState {
     pub(crate) fn adopt_late_write(&mut self, key: &ServiceKey) {
         let Some(record) = self.records.get_mut(key) else { return };
         if record.service.is_managed {
-            annotated_vips(&record.service).into_iter().for_each(|vip| record.owned.insert(vip));
+            accepted_vips(&record.service).into_iter().for_each(|vip| record.owned.insert(vip));
         }
     }
 }

@@ -13,6 +13,7 @@
 
 mod admission;
 pub mod allocate;
+mod allocation_record;
 pub mod announcing_nodes;
 mod check_announcements;
 pub mod check_config_map;
@@ -20,12 +21,14 @@ pub mod cloud;
 mod cloud_needs;
 pub mod config_map_status;
 pub mod conflict;
+mod edits;
 pub mod explain;
 pub mod fencing;
 mod findings;
 pub mod free_addresses;
 pub mod metallb_import;
 mod moves;
+mod outside_pool;
 pub mod plan;
 mod pool_choice;
 mod pool_marks;

@@ -1,14 +1,21 @@
 //! Moves a Service to other addresses after an edit of its request, and writes the records that this depends on.
 
 use crate::allocate::{Allocation, allocate};
+use crate::allocation_record::{
+    AllocationRecord, has_edited_annotation, missing_family, spec_agrees,
+};
 use crate::fencing::has_no_late_writes;
 use crate::pool_choice::{pool_of, requested_pool};
 use crate::reconcile::ServiceDecision;
 use crate::refusal::RefusalWithShortage;
-use crate::request::{NO_REQUEST, allocated_from, current_request, recorded_request};
-use crate::service_write::{Edit, FieldSync, ServiceWrite};
-use crate::state::{IpamState, ServiceRecord, requested_vips};
+use crate::request::{
+    NO_REQUEST, allocated_from, current_request, pool_request, recorded_request,
+    request_without_own_pool,
+};
+use crate::service_write::{Edit, ServiceWrite, has_finalizer};
+use crate::state::{IpamState, ServiceRecord, annotated_vips, requested_vips};
 use types::address::{AddressRequest, format_address_list};
+use types::kubernetes::Service;
 use types::pools::{Pools, pool_name};
 
 impl IpamState {
@@ -23,12 +30,6 @@ impl IpamState {
         if !record.has_edited_request() || has_fixed_address(record) {
             return Ok(None);
         }
-        // Only this process has seen the edit. The next leader has to know of it if the Service must wait.
-        if let Some(former) = &record.pending_edit.unrecorded_request {
-            let mut write = ServiceWrite::unchanged(service);
-            write.allocated_for = Edit::Set(former.clone());
-            return Ok(Some(ServiceDecision::Write(write, Vec::new())));
-        }
         let Some(pools) = &self.pools else { return Ok(Some(ServiceDecision::PoolsUnknown)) };
         let Some(Allocation { addresses, pool }) = self.move_target(record, pools, current)? else {
             return Ok(None);
@@ -37,10 +38,14 @@ impl IpamState {
             // The fence annotation tells the next leader that a write may be in flight.
             return Ok(Some(ServiceDecision::Write(ServiceWrite::fence(service), addresses)));
         }
+        let chosen = match pool {
+            Some(_) => AllocationRecord::for_pool(service, &addresses),
+            None => AllocationRecord::for_request(service, &addresses),
+        };
         let mut write = ServiceWrite { pool, ..ServiceWrite::adopt(service) };
         write.annotation = Edit::Set(format_address_list(&addresses));
         write.copy_to_load_balancer_ip(service, &addresses);
-        self.add_records(&mut write, record, &addresses);
+        self.add_records(&mut write, record, chosen);
         Ok(Some(ServiceDecision::Write(write, addresses)))
     }
 
@@ -61,17 +66,45 @@ impl IpamState {
         allocate(self, record, pools, &[]).map(Some)
     }
 
-    /// Adds to `write` which pool `addresses` are from, and which request they are for. Missing records cause no write by
-    /// themselves, so an upgrade writes nothing.
+    /// Returns the former request of a replaced Service that gets `addresses` back, if its manifest has
+    /// another request.
+    pub(crate) fn request_to_move_from(
+        &self,
+        record: &ServiceRecord,
+        addresses: &[AddressRequest],
+    ) -> Option<String> {
+        let service = &record.service;
+        if record.request_before_replacement.is_some() {
+            return record.former_request().filter(|_| record.has_edited_request());
+        }
+        // A provider that has not seen the replacement finds an address of another pool in the status.
+        let requested = self.pools.as_ref()?.named(pool_request(service)?.name);
+        let is_elsewhere = |vip| !matches!(requested, Some(Ok(pool)) if pool.covers(vip));
+        if requested_vips(addresses).any(|vip| service.has_in_status(vip) && is_elsewhere(vip)) {
+            return request_without_own_pool(service);
+        }
+        None
+    }
+
+    /// Adds to `write` how the addresses were `chosen`, which pool they are from, and which request they
+    /// are for. Missing records cause no write by themselves, so an upgrade writes nothing.
     pub(crate) fn add_records(
         &self,
         write: &mut ServiceWrite,
         record: &ServiceRecord,
-        addresses: &[AddressRequest],
+        mut chosen: AllocationRecord,
     ) {
         let service = &record.service;
+        chosen.ignores_spec = !spec_agrees(write.resulting_spec(service), &chosen.addresses);
+        if chosen.omitted_family != missing_family(service, &chosen.addresses) {
+            chosen.omitted_family = None;
+        }
+        let has_record = service.options.allocation_record.is_some();
+        if has_record && AllocationRecord::stored(service).as_ref() != Some(&chosen) {
+            write.record = chosen.format().map_or(Edit::Remove, Edit::Set);
+        }
         if write.is_needed() || allocated_from(service).is_some() {
-            write.allocated_from = self.allocated_from_edit(write, record, addresses);
+            write.allocated_from = self.allocated_from_edit(write, service, &chosen.addresses);
         }
         let current = current_request(service);
         let is_outdated = record.former_request().is_some_and(|former| former != current);
@@ -79,44 +112,67 @@ impl IpamState {
         if is_outdated || (is_missing && write.is_needed()) {
             write.allocated_for = Edit::Set(current);
         }
+        // A Service that another provider has left half done gets only what it lacks.
+        let is_taken_over = has_finalizer(service) && !has_label_and_annotation(service);
+        if !has_record && !is_taken_over && write.is_needed() {
+            write.record = chosen.format().map_or(Edit::Keep, Edit::Set);
+        }
+    }
+
+    /// Returns whether the Service names a pool that `addresses` are not from.
+    pub(crate) fn has_outdated_pool_record(
+        &self,
+        service: &Service,
+        addresses: &[AddressRequest],
+    ) -> bool {
+        allocated_from(service).is_some()
+            && self.allocated_from_edit(&ServiceWrite::unchanged(service), service, addresses)
+                != Edit::Keep
     }
 
     fn allocated_from_edit(
         &self,
         write: &ServiceWrite,
-        record: &ServiceRecord,
+        service: &Service,
         addresses: &[AddressRequest],
     ) -> Edit<String> {
-        let service = &record.service;
-        let mut key = None;
+        let recorded = allocated_from(service);
+        let Some(pools) = &self.pools else { return Edit::Keep };
         // Without named pools, the namespace already tells the pool.
-        if let Some(pools) = self.pools.as_ref().filter(|pools| pools.has_named()) {
-            let pool = requested_vips(addresses).find_map(|vip| pool_of(pools, service, vip));
-            key = pool.map(|pool| pool.key.as_str()).or(write.pool.as_deref());
-        }
-        let name = key.map(|key| pool_name(key).unwrap_or(key));
-        if name == allocated_from(service) {
+        if recorded.is_none() && !pools.has_named() {
             return Edit::Keep;
         }
-        match name {
-            Some(name) => Edit::Set(name.to_owned()),
-            None if write.annotation != Edit::Keep || record.pending_edit.edited_addresses => {
-                Edit::Remove
-            }
-            // The pool is invalid or gone, but the address is still from there.
-            None => Edit::Keep,
+        let found = requested_vips(addresses).filter_map(|vip| pool_of(pools, service, vip));
+        let keys = found.map(|pool| pool.key.as_str()).chain(write.pool.as_deref());
+        let names: Vec<_> = keys.map(|key| pool_name(key).unwrap_or(key)).collect();
+        if recorded.is_some_and(|recorded| names.contains(&recorded)) {
+            return Edit::Keep;
         }
+        if let Some(name) = names.first() {
+            return Edit::Set((*name).to_owned());
+        }
+        let Some(recorded) = recorded else { return Edit::Keep };
+        // Where nothing shows whether the annotation was edited, the pool has to confirm the record.
+        let is_disproved = AllocationRecord::current(service).is_none()
+            && matches!(pools.named(recorded).or(pools.get(recorded)), Some(Ok(_)));
+        if write.annotation != Edit::Keep || has_edited_annotation(service) || is_disproved {
+            return Edit::Remove;
+        }
+        // The pool is smaller, invalid or gone, but the address is still from there.
+        Edit::Keep
     }
 }
 
-/// Returns whether the user has chosen the address, which takes precedence over any other request.
+fn has_label_and_annotation(service: &Service) -> bool {
+    service.is_managed && !annotated_vips(service).is_empty()
+}
+
+/// Returns whether a manifest has the address, which takes precedence over any other request.
 fn has_fixed_address(record: &ServiceRecord) -> bool {
     let service = &record.service;
     let applied = service.options.applied;
     applied.annotation
         || (applied.load_balancer_ip && service.load_balancer_ip.is_some())
-        || record.pending_edit.edited_addresses
         // An address that is left after a replacement is from the manifest.
-        || record.request_before_replacement().is_some()
-        || matches!(record.pending_edit.sync, FieldSync::UpdateAnnotation(_))
+        || record.request_before_replacement.is_some()
 }

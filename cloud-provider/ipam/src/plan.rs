@@ -22,7 +22,7 @@ pub struct Plan {
     #[serde(with = "types::serde_map_as_pairs")]
     #[serde(rename = "kept")]
     pub outside_pool: BTreeMap<ServiceKey, String>,
-    /// Warning for each Service that has other addresses than an annotation requests.
+    /// Warning for each Service that has other addresses than one of its fields asks for.
     #[serde(default, with = "types::serde_map_as_pairs")]
     pub unmet_requests: BTreeMap<ServiceKey, String>,
 }

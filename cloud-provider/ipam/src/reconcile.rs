@@ -1,19 +1,16 @@
 //! Reconciles one Service at a time: decides whether it is up to date, needs a write, or is refused.
 
 use crate::allocate::{AddressField, Allocation, allocate, parse_requested_addresses};
-use crate::fencing::has_no_late_writes;
+use crate::allocation_record::{AllocationRecord, missing_family, spec_agrees};
 use crate::free_addresses::Reserver;
 use crate::plan::Plan;
 use crate::pool_choice::pool_of;
 use crate::refusal::{Refusal, RefusalReason, RefusalWithShortage};
-use crate::service_write::{Edit, FieldSync, ServiceWrite, has_provider_marks};
-use crate::sorted_vec_set::SortedVecSet;
-use crate::state::{BeforePools, IpamState, ServiceRecord, annotated_vips, requested_vips};
+use crate::service_write::{Edit, ServiceWrite, has_provider_marks};
+use crate::state::{BeforePools, IpamState, ServiceRecord, requested_vips};
 use std::collections::BTreeSet;
-use types::address::{AddressRequest, Vip, format_address_list};
-use types::annotations::LOADBALANCER_IPS;
+use types::address::{AddressRequest, Vip, format_address_list, parse_address_list};
 use types::kubernetes::{FamilyPolicy, Service, ServiceKey, ServiceType};
-use types::pools::Pools;
 
 /// The result of reconciling one Service.
 #[derive(Debug, Clone, PartialEq)]
@@ -39,6 +36,7 @@ impl IpamState {
         if !(self.is_synced() && self.pending_fences.is_empty()) {
             return &self.plan;
         }
+        self.release_forbidden_addresses();
         while let Some(key) = self.to_reconcile.pop_first() {
             let Some(record) = self.records.get(&key) else { continue };
             let (decision, need) = self.decide_with_cloud(record, self.decide_for_service(record));
@@ -107,16 +105,8 @@ impl IpamState {
         if !service.dns_names().is_empty() {
             return self.decide_for_dns_service(record);
         }
-        let annotated = requests_of_annotation(record)?;
-        if !annotated.is_empty() {
-            if let Some(decision) = self.decide_move(record, &annotated)? {
-                return Ok(decision);
-            }
-            self.check_requested(record, &annotated)?;
-            let Some(allocation) = self.add_missing_family(record, &annotated)? else {
-                return Ok(ServiceDecision::PoolsUnknown);
-            };
-            return Ok(decide_with_annotation(self, record, allocation));
+        if !has_blank_annotation(service) {
+            return self.decide_with_annotation(record);
         }
         let spec = service.load_balancer_ip.as_deref().unwrap_or_default();
         let specified = parse_requested_addresses(service, spec, AddressField::Spec)?;
@@ -129,19 +119,25 @@ impl IpamState {
         let Some(Allocation { addresses, pool }) = allocation else {
             return Ok(ServiceDecision::PoolsUnknown);
         };
+        let chosen = if !specified.is_empty() {
+            record_for_spec(service, &addresses)
+        } else if pool.is_some() {
+            AllocationRecord::for_pool(service, &addresses)
+        } else {
+            AllocationRecord::for_request(service, &addresses)
+        };
         let mut write = ServiceWrite { pool, ..ServiceWrite::adopt(service) };
         write.annotation = Edit::Set(format_address_list(&addresses));
         if specified.is_empty() {
             write.copy_to_load_balancer_ip(service, &addresses);
             write.interface = self.interface_annotation_edit(service);
         }
-        self.add_records(&mut write, record, &addresses);
-        // If the manifest has another request, the Service then moves as after an edit.
+        self.add_records(&mut write, record, chosen);
+        // A replaced Service first gets its addresses back, and then moves as after an edit.
         if specified.is_empty()
-            && record.has_edited_request()
-            && let Some(former) = record.request_before_replacement()
+            && let Some(former) = self.request_to_move_from(record, &addresses)
         {
-            write.allocated_for = Edit::Set(former.to_owned());
+            write.allocated_for = Edit::Set(former);
         }
         Ok(ServiceDecision::Write(write, addresses))
     }
@@ -156,7 +152,7 @@ impl IpamState {
         let service = &record.service;
         let adopted = self.adopted_addresses(record, pools);
         // A replaced Service gets its addresses back: the annotation may be a leftover, or may have to wait.
-        let is_restored = record.request_before_replacement().is_some()
+        let is_restored = record.request_before_replacement.is_some()
             && adopted.as_ref().is_ok_and(|addresses| !addresses.is_empty());
         if !is_restored {
             let requested = self.metallb_addresses(record, pools)?;
@@ -170,7 +166,7 @@ impl IpamState {
             return allocate(self, record, pools, &[]).map(Some);
         };
         let allow_missing = service.family_policy == FamilyPolicy::PreferDualStack;
-        if misses_family(service, &addresses)
+        if missing_family(service, &addresses).is_some()
             && let Some(filled) = self.allocate_missing(record, &addresses, allow_missing)?
         {
             addresses = filled.addresses;
@@ -180,7 +176,7 @@ impl IpamState {
     }
 
     /// Decides for a Service with a DNS name in its annotation. The announcer resolves it, so the Service gets no address
-    /// here, and nothing is written to it. Addresses beside the name are its own like any that a user has chosen.
+    /// here, and nothing is added to it. Addresses beside the name are its own like any that a user has chosen.
     fn decide_for_dns_service(
         &self,
         record: &ServiceRecord,
@@ -189,8 +185,15 @@ impl IpamState {
         let text = service.loadbalancer_ips.as_deref().unwrap_or_default();
         let addresses = parse_requested_addresses(service, text, AddressField::Annotation)?;
         self.check_requested(record, &addresses)?;
-        // This provider may have left a fence before the name was set.
-        let write = ServiceWrite::remove_fence(service);
+        // What this provider wrote before the name was set is not true any more.
+        let mut write = ServiceWrite::remove_records(service);
+        let options = &service.options;
+        if options.by_provider.load_balancer_ip
+            && !options.applied.load_balancer_ip
+            && !spec_agrees(service.load_balancer_ip.as_deref(), &addresses)
+        {
+            write.load_balancer_ip = Edit::Remove;
+        }
         Ok(if write.is_needed() {
             ServiceDecision::Write(write, addresses)
         } else {
@@ -211,6 +214,11 @@ impl IpamState {
     /// Removes everything that this provider has set from a Service that it does not manage any more. The interface is
     /// removed only if it is the one configured for the namespace. What an applied manifest has stays.
     fn clean_up_write(&self, service: &Service) -> Option<ServiceWrite> {
+        // Version 0.4.0 removes all but the record that it does not know.
+        if !has_provider_marks(service) {
+            service.options.allocation_record.as_ref()?;
+            return Some(ServiceWrite::remove_records(service));
+        }
         let pools = self.pools.as_ref();
         let configured = pools.and_then(|pools| pools.options.interface(&service.key.namespace));
         let mut write = ServiceWrite::clean_up(service);
@@ -226,24 +234,7 @@ impl IpamState {
         if self.cloud.is_none() && applied.load_balancer_ip {
             write.load_balancer_ip = Edit::Keep;
         }
-        has_provider_marks(service).then_some(write)
-    }
-
-    /// Adds an address if the Service was changed to have another address family. `None`: the pools are not known yet.
-    fn add_missing_family(
-        &self,
-        record: &ServiceRecord,
-        annotated: &[AddressRequest],
-    ) -> Result<Option<Allocation>, RefusalWithShortage> {
-        let service = &record.service;
-        if !record.pending_edit.gained_family || !misses_family(service, annotated) {
-            return Ok(Some(Allocation::requested(annotated)));
-        }
-        self.allocate_missing(
-            record,
-            annotated,
-            service.family_policy == FamilyPolicy::PreferDualStack,
-        )
+        Some(write)
     }
 
     /// Adds the addresses that are missing in `specified`. `None`: they are taken from a pool, and the pools are not
@@ -257,7 +248,7 @@ impl IpamState {
         specified: &[AddressRequest],
     ) -> Result<Option<Allocation>, RefusalWithShortage> {
         let service = &record.service;
-        let restores_family = service.is_managed && misses_family(service, specified);
+        let restores_family = service.is_managed && missing_family(service, specified).is_some();
         if !restores_family {
             return Ok(Some(Allocation::requested(specified)));
         }
@@ -294,6 +285,9 @@ impl IpamState {
             }
             ServiceDecision::UpToDate(addresses) => {
                 self.mark_owned(key, &addresses);
+                if !addresses.is_empty() {
+                    shortage = self.records.get(key).and_then(|it| self.second_family_shortage(it));
+                }
                 Vec::new()
             }
             ServiceDecision::Write(write, addresses) => {
@@ -317,6 +311,26 @@ impl IpamState {
         self.to_reconcile.extend(next);
     }
 
+    /// Has the Services reconciled that have addresses, and for which new pools may change something.
+    pub(crate) fn requeue_dependent_on_pools(&mut self) {
+        let mut dependent = Vec::new();
+        for (key, record) in &self.records {
+            let service = &record.service;
+            // A planned write may be in flight. The Service is reconciled again after it.
+            if !self.is_managed(service) || self.plan.writes.contains_key(key) {
+                continue;
+            }
+            let addresses = service.requested_addresses().unwrap_or_default();
+            if self.plan.unmet_requests.contains_key(key)
+                || missing_family(service, &addresses).is_some()
+                || self.has_outdated_pool_record(service, &addresses)
+            {
+                dependent.push(key.clone());
+            }
+        }
+        self.to_reconcile.extend(dependent);
+    }
+
     /// Marks the addresses as owned by the Service. A Service that is being removed gets none and keeps what it owns
     /// until it has released it: it may become a load balancer again.
     fn mark_owned(&mut self, key: &ServiceKey, addresses: &[AddressRequest]) {
@@ -332,73 +346,20 @@ const fn was_ours(service: &Service) -> bool {
     service.is_managed && (!service.options.applied.label || service.loadbalancer_ips.is_some())
 }
 
-/// Returns the addresses requested by the annotation, with the user's changes of the other fields applied.
-fn requests_of_annotation(record: &ServiceRecord) -> Result<Vec<AddressRequest>, Refusal> {
-    let service = &record.service;
+/// Returns whether the annotation of `service` is absent, or has nothing but commas and spaces.
+fn has_blank_annotation(service: &Service) -> bool {
     let text = service.loadbalancer_ips.as_deref().unwrap_or_default();
-    let mut annotated = if record.pending_edit.lost_family {
-        let fits = |request: &AddressRequest| service.families.contains(&request.family());
-        let listed =
-            text.split(',').filter(|one| one.trim().parse().is_ok_and(|request| fits(&request)));
-        parse_requested_addresses(
-            service,
-            &listed.collect::<Vec<_>>().join(","),
-            AddressField::Annotation,
-        )?
-    } else {
-        parse_requested_addresses(service, text, AddressField::Annotation)?
-    };
-    if let FieldSync::UpdateAnnotation(before) = record.pending_edit.sync {
-        let spec = service.load_balancer_ip.as_deref().unwrap_or_default();
-        let requested = parse_requested_addresses(service, spec, AddressField::Spec)?;
-        let others = annotated.iter().filter(|one| **one == before || !requested.contains(one));
-        annotated = others
-            .flat_map(|request| if *request == before { requested.clone() } else { vec![*request] })
-            .collect();
-    }
-    Ok(annotated)
+    parse_address_list(text).is_ok_and(|addresses| addresses.is_empty())
 }
 
-/// Decides the write for a Service with an annotation. An annotation with the right addresses stays as the
-/// user has spelled it.
-fn decide_with_annotation(
-    ipam: &IpamState,
-    record: &ServiceRecord,
-    allocation: Allocation,
-) -> ServiceDecision {
-    let Allocation { addresses, pool } = allocation;
-    let service = &record.service;
-    let text = service.loadbalancer_ips.as_deref().unwrap_or_default();
-    let mut write = ServiceWrite { pool, ..ServiceWrite::adopt(service) };
-    if record.pending_edit.sync == FieldSync::UpdateSpec {
-        write.copy_to_load_balancer_ip(service, &addresses);
-    }
-    let is_up_to_date = parse_requested_addresses(service, text, AddressField::Annotation).as_ref()
-        == Ok(&addresses);
-    if !is_up_to_date {
-        write.annotation = Edit::Set(format_address_list(&addresses));
-    }
-    ipam.add_records(&mut write, record, &addresses);
-    if !write.is_needed() {
-        return ServiceDecision::UpToDate(addresses);
-    }
-    let adds_address =
-        requested_vips(&addresses).any(|vip| !annotated_vips(service).contains(&vip));
-    if adds_address && has_no_late_writes(service) {
-        // The fence annotation tells the next leader that a write may be in flight.
-        return ServiceDecision::Write(ServiceWrite::fence(service), addresses);
-    }
-    ServiceDecision::Write(write, addresses)
-}
-
-/// Returns whether the Service may have an address family that is missing in `addresses`.
-fn misses_family(service: &Service, addresses: &[AddressRequest]) -> bool {
-    let is_missing = |family| addresses.iter().all(|request| request.family() != family);
-    match service.family_policy {
-        FamilyPolicy::SingleStack => false,
-        FamilyPolicy::PreferDualStack | FamilyPolicy::RequireDualStack => {
-            service.families.iter().copied().any(is_missing)
+/// Returns the record for `addresses` that begin with those in `spec.loadBalancerIP`.
+fn record_for_spec(service: &Service, addresses: &[AddressRequest]) -> AllocationRecord {
+    // If only the annotation was removed, the addresses were chosen as before.
+    match AllocationRecord::stored(service) {
+        Some(stored) if spec_agrees(service.load_balancer_ip.as_deref(), &stored.addresses) => {
+            AllocationRecord { addresses: addresses.to_vec(), ..stored }
         }
+        _ => AllocationRecord::for_request(service, addresses),
     }
 }
 
@@ -419,98 +380,6 @@ impl IpamState {
             *count = count.saturating_sub(1);
         }
     }
-}
-
-// Warnings about Services that keep an address after it was removed from their pool.
-
-impl IpamState {
-    /// Finds the Services with an address that was in their pool `before` and is not in the current one.
-    pub(crate) fn update_outside_pool_addresses(&mut self, before: &Pools) {
-        let Some(current) = &self.pools else { return };
-        let mut changed = Vec::new();
-        for (key, record) in &self.records {
-            let outside_pool = outside_pool_addresses(record, before, current);
-            if outside_pool != record.outside_pool {
-                changed.push((key.clone(), outside_pool));
-            }
-        }
-        for (key, outside_pool) in changed {
-            if let Some(record) = self.records.get_mut(&key) {
-                record.outside_pool = outside_pool;
-            }
-            self.update_outside_pool_warning(&key);
-        }
-    }
-
-    /// Updates the warning of a Service in the plan.
-    fn update_outside_pool_warning(&mut self, key: &ServiceKey) {
-        let Some(record) = self.records.get_mut(key) else { return };
-        record.outside_pool.retain(|vip| record.owned.contains(vip));
-        let outside_pool_message = (!record.outside_pool.is_empty())
-            .then(|| outside_pool_message(&record.outside_pool, self.pools.as_ref(), key));
-        let previous = self.plan.outside_pool.get(key);
-        if previous != outside_pool_message.as_ref() {
-            match outside_pool_message {
-                Some(outside_pool_message) => {
-                    self.plan.outside_pool.insert(key.clone(), outside_pool_message)
-                }
-                None => self.plan.outside_pool.remove(key),
-            };
-            self.changed.insert(key.clone());
-        }
-    }
-}
-
-fn outside_pool_addresses(
-    record: &ServiceRecord,
-    before: &Pools,
-    current: &Pools,
-) -> SortedVecSet<Vip> {
-    let mut outside_pool = SortedVecSet::default();
-    for vip in &record.owned {
-        let was_outside = record.outside_pool.contains(vip);
-        let is_outside = match is_in_its_pool(&record.service, *vip, current) {
-            Some(true) => false,
-            Some(false) => {
-                was_outside || is_in_its_pool(&record.service, *vip, before) == Some(true)
-            }
-            None => was_outside,
-        };
-        if is_outside {
-            outside_pool.insert(*vip);
-        }
-    }
-    outside_pool
-}
-
-/// Returns whether `vip` is in a pool for `service`. `None`: an invalid pool does not show which addresses it is meant to have.
-fn is_in_its_pool(service: &Service, vip: Vip, pools: &Pools) -> Option<bool> {
-    if let Some(named) = pools.named_covering(vip) {
-        return named.as_ref().ok().map(|pool| pool.rules.admits(service));
-    }
-    match pools.for_namespace(&service.key.namespace) {
-        Some(Ok(pool)) if pool.covers(vip) => Some(true),
-        Some(Err(_)) => None,
-        _ if pools.has_unreadable_addresses() => None,
-        _ => Some(false),
-    }
-}
-
-fn outside_pool_message(
-    outside_pool: &SortedVecSet<Vip>,
-    pools: Option<&Pools>,
-    key: &ServiceKey,
-) -> String {
-    let addresses = outside_pool.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
-    let pool = pools.and_then(|pools| pools.for_namespace(&key.namespace)?.as_ref().ok());
-    let pool = match pool {
-        _ if pools.is_some_and(Pools::has_named) => "in a pool that it may use".to_owned(),
-        Some(pool) => format!("in {}", pool.key),
-        None => "in any pool".to_owned(),
-    };
-    format!(
-        "the Service keeps {addresses}, no longer {pool}: remove the annotation {LOADBALANCER_IPS} and spec.loadBalancerIP to get another address"
-    )
 }
 
 // Reserved addresses of nodes and the control plane. They are never assigned, and requests for them are refused.

@@ -53,8 +53,19 @@ pub(crate) fn allocated_for(service: &Service) -> Option<&str> {
 
 /// Returns the request as it is recorded: `pool=dmz;addresses=192.0.2.7`, one of these parts, or [`NO_REQUEST`].
 pub(crate) fn current_request(service: &Service) -> String {
+    format_request(service, pool_request(service))
+}
+
+/// Returns the former request of a Service without a record, if it has [`POOL`]. Only the annotations of
+/// MetalLB can be leftovers, so that one counts as new.
+pub(crate) fn request_without_own_pool(service: &Service) -> Option<String> {
+    pool_request(service).filter(|request| request.annotation == POOL)?;
+    Some(format_request(service, None))
+}
+
+fn format_request(service: &Service, pool: Option<PoolRequest<'_>>) -> String {
     let mut parts = Vec::new();
-    if let Some(pool) = pool_request(service) {
+    if let Some(pool) = pool {
         parts.push(format!("pool={}", printable(pool.name, MAX_VALUE_LEN)));
     }
     if let Some(ips) = metallb_ips(service) {
@@ -65,9 +76,11 @@ pub(crate) fn current_request(service: &Service) -> String {
 
 /// Returns the request that the addresses were chosen for. `None` if that is unknown, as after version 0.3.0.
 pub(crate) fn recorded_request(service: &Service) -> Option<&str> {
+    let has_other_record =
+        allocated_from(service).is_some() || service.options.allocation_record.is_some();
     match allocated_for(service) {
-        // Both annotations are written together, so most Services need only one.
-        None if allocated_from(service).is_some() => Some(NO_REQUEST),
+        // The records are written together, so most Services do not need this one.
+        None if has_other_record => Some(NO_REQUEST),
         recorded => recorded,
     }
 }

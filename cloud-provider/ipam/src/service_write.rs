@@ -1,14 +1,10 @@
 //! A planned write of a Service: the changes, and the resourceVersion that they were decided for.
 
-use crate::request::{
-    NO_REQUEST, allocated_for, allocated_from, current_request, has_metallb_annotation,
-    metallb_ips, recorded_request,
-};
+use crate::request::{allocated_for, allocated_from, has_metallb_annotation, metallb_ips};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
-use types::address::{AddressRequest, Family};
+use types::address::AddressRequest;
 use types::annotations::{CLEANUP_FINALIZER, IMPLEMENTATION};
-use types::kubernetes::{FamilyPolicy, ResourceVersion, Service};
+use types::kubernetes::{ResourceVersion, Service};
 use types::undone_writes::WrittenFields;
 
 /// A change of one field.
@@ -60,6 +56,9 @@ pub struct ServiceWrite {
     /// The annotation [`types::annotations::ALLOCATED_FOR`].
     #[serde(default)]
     pub allocated_for: Edit<String>,
+    /// The annotation [`types::annotations::ALLOCATION`].
+    #[serde(default)]
+    pub record: Edit<String>,
     /// The annotation [`types::annotations::REFUSED_ADDRESSES`].
     #[serde(default)]
     pub refused_addresses: Edit<String>,
@@ -87,6 +86,7 @@ impl ServiceWrite {
             fence: Edit::Keep,
             allocated_from: Edit::Keep,
             allocated_for: Edit::Keep,
+            record: Edit::Keep,
             refused_addresses: Edit::Keep,
             pool_mark: Edit::Keep,
             finalizers: None,
@@ -150,6 +150,16 @@ impl ServiceWrite {
         Self { fence: Edit::Set(service.version.0.clone()), ..Self::unchanged(service) }
     }
 
+    /// Removes the annotations that say how the addresses of `service` were chosen.
+    pub(crate) fn remove_records(service: &Service) -> Self {
+        Self {
+            allocated_from: Edit::remove_if(allocated_from(service).is_some()),
+            allocated_for: Edit::remove_if(allocated_for(service).is_some()),
+            record: Edit::remove_if(service.options.allocation_record.is_some()),
+            ..Self::remove_fence(service)
+        }
+    }
+
     /// Removes everything that a load balancer controller has added to `service`. A `spec.loadBalancerIP` set by the
     /// user stays.
     pub(crate) fn clean_up(service: &Service) -> Self {
@@ -157,12 +167,10 @@ impl ServiceWrite {
             annotation: Edit::remove_if(service.loadbalancer_ips.is_some()),
             load_balancer_ip: Edit::remove_if(mirrors_annotation(service)),
             label: Edit::remove_if(service.is_managed && !service.options.applied.label),
-            fence: Edit::remove_if(service.has_fence),
-            allocated_from: Edit::remove_if(allocated_from(service).is_some()),
-            allocated_for: Edit::remove_if(allocated_for(service).is_some()),
             refused_addresses: Edit::remove_if(service.refused_addresses().is_some()),
             pool_mark: Edit::remove_if(service.pool_mark().is_some()),
-            ..Self::remove_finalizer(service)
+            finalizers: Self::remove_finalizer(service).finalizers,
+            ..Self::remove_records(service)
         }
     }
 
@@ -179,6 +187,7 @@ impl ServiceWrite {
             ("label", &self.label),
             ("allocatedFrom", &self.allocated_from),
             ("allocatedFor", &self.allocated_for),
+            ("record", &self.record),
             ("refusedAddresses", &self.refused_addresses),
             ("poolMark", &self.pool_mark),
         ];
@@ -197,6 +206,20 @@ impl ServiceWrite {
         fields
     }
 
+    /// Returns whether it changes the addresses, or is the fencing update before such a write.
+    pub(crate) fn changes_addresses(&self) -> bool {
+        !self.annotation.is_keep() || matches!(self.fence, Edit::Set(_))
+    }
+
+    /// Returns `spec.loadBalancerIP` of `service` after this write.
+    pub(crate) fn resulting_spec<'a>(&'a self, service: &'a Service) -> Option<&'a str> {
+        match &self.load_balancer_ip {
+            Edit::Keep => service.load_balancer_ip.as_deref(),
+            Edit::Set(text) => Some(text),
+            Edit::Remove => None,
+        }
+    }
+
     /// Returns whether there are any changes.
     pub(crate) fn is_needed(&self) -> bool {
         let texts = [
@@ -207,6 +230,7 @@ impl ServiceWrite {
             &self.fence,
             &self.allocated_from,
             &self.allocated_for,
+            &self.record,
             &self.refused_addresses,
             &self.pool_mark,
         ];
@@ -233,133 +257,4 @@ fn mirrors_annotation(service: &Service) -> bool {
     };
     let spec = spec.parse::<types::address::AddressRequest>().ok();
     spec.is_some() && annotation.split(',').any(|element| element.trim().parse().ok() == spec)
-}
-
-// Changes by the user to a Service that already has addresses.
-//
-// Once an address is assigned, the annotation and `spec.loadBalancerIP` have the same value. If the user changes one
-// of them, the other one is updated to match. After changes that no provider was running to see, the annotation
-// takes precedence. A field that an applied manifest has is never updated.
-
-/// The updates that a change by the user requires, until they are written.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct PendingEdit {
-    /// Which of the two address fields has to be updated.
-    pub(crate) sync: FieldSync,
-    /// Whether an address family was added, so that an address may be missing.
-    pub(crate) gained_family: bool,
-    /// Whether an address family was removed, so that an address may have to go.
-    pub(crate) lost_family: bool,
-    /// Whether the annotation with the addresses was edited together with the request, or after it.
-    pub(crate) edited_addresses: bool,
-    /// The request before an edit or a replacement, as long as the Service has no record of it.
-    pub(crate) unrecorded_request: Option<String>,
-}
-
-/// The address field that has to be updated to match the other one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum FieldSync {
-    /// No update.
-    #[default]
-    Neither,
-    /// Set `spec.loadBalancerIP` to the first address of the annotation.
-    UpdateSpec,
-    /// Replace this address in the annotation by the one in `spec.loadBalancerIP`.
-    UpdateAnnotation(AddressRequest),
-}
-
-impl PendingEdit {
-    /// Returns the updates required after a Service has changed from `before` to `after`. `pending` are those still
-    /// required from earlier changes.
-    pub(crate) fn after_change(before: &Service, after: &Service, pending: &Self) -> Self {
-        let same_annotation = before.loadbalancer_ips == after.loadbalancer_ips;
-        let same_spec = before.load_balancer_ip == after.load_balancer_ip;
-        let is_managed = before.is_managed && !before.families.is_empty();
-        let gained = is_managed && gains_family(after, &before.families);
-        let lost = is_managed && before.families.iter().any(|one| !after.families.contains(one));
-        let edited_addresses = has_edited_addresses(before, after, pending);
-        let unrecorded_request = unrecorded_request(before, after, pending);
-        if after.options.applied.annotation {
-            let sync = match (same_annotation, same_spec) {
-                (true, true) if pending.sync == FieldSync::UpdateSpec => FieldSync::UpdateSpec,
-                (false, true) => sync_after_annotation_edit(before, after),
-                _ => FieldSync::Neither,
-            };
-            return Self { sync, edited_addresses, unrecorded_request, ..Self::default() };
-        }
-        Self {
-            sync: match (same_annotation, same_spec) {
-                (true, true) => pending.sync,
-                (false, false) => FieldSync::Neither,
-                (true, false) => sync_after_spec_edit(before, after),
-                (false, true) => sync_after_annotation_edit(before, after),
-            },
-            gained_family: same_annotation && (pending.gained_family || gained),
-            lost_family: same_annotation && (pending.lost_family || lost),
-            edited_addresses,
-            unrecorded_request,
-        }
-    }
-}
-
-fn has_edited_addresses(before: &Service, after: &Service, pending: &PendingEdit) -> bool {
-    // Addresses that come with our label or a new record were written by a provider.
-    if !before.is_managed || recorded_request(before) != recorded_request(after) {
-        return false;
-    }
-    if before.loadbalancer_ips != after.loadbalancer_ips {
-        return true;
-    }
-    pending.edited_addresses && current_request(before) == current_request(after)
-}
-
-fn unrecorded_request(before: &Service, after: &Service, pending: &PendingEdit) -> Option<String> {
-    if recorded_request(after).is_some() {
-        return None;
-    }
-    if pending.unrecorded_request.is_some() {
-        return pending.unrecorded_request.clone();
-    }
-    let former = recorded_request(before).map_or_else(|| current_request(before), str::to_owned);
-    // After `kubectl replace`, an old request must not look like that of a new Service.
-    let is_replaced = !after.is_managed && former != NO_REQUEST;
-    if !before.is_managed || (former == current_request(after) && !is_replaced) {
-        return None;
-    }
-    Some(former)
-}
-
-/// Returns whether `service` may have an address family that is not in `families`.
-fn gains_family(service: &Service, families: &[Family]) -> bool {
-    service.family_policy != FamilyPolicy::SingleStack
-        && service.families.iter().any(|family| !families.contains(family))
-}
-
-fn sync_after_spec_edit(before: &Service, after: &Service) -> FieldSync {
-    let synced_address =
-        address_in_spec_and_annotation(before).filter(|_| after.load_balancer_ip.is_some());
-    synced_address.map_or(FieldSync::Neither, FieldSync::UpdateAnnotation)
-}
-
-fn sync_after_annotation_edit(before: &Service, after: &Service) -> FieldSync {
-    let Some(synced_address) = address_in_spec_and_annotation(before) else {
-        return FieldSync::Neither;
-    };
-    let named = annotation_requests(after);
-    if named.is_empty() || named.contains(&synced_address) {
-        FieldSync::Neither
-    } else {
-        FieldSync::UpdateSpec
-    }
-}
-
-/// Returns the address that both fields of a managed Service have.
-fn address_in_spec_and_annotation(service: &Service) -> Option<AddressRequest> {
-    let spec = service.load_balancer_ip.as_deref()?.parse().ok()?;
-    (service.is_managed && annotation_requests(service).contains(&spec)).then_some(spec)
-}
-
-fn annotation_requests(service: &Service) -> BTreeSet<AddressRequest> {
-    let text = service.loadbalancer_ips.as_deref().unwrap_or_default();
-    text.split(',').filter_map(|element| element.trim().parse().ok()).collect()
 }

@@ -1,13 +1,17 @@
 //! The state of address management: the known Services, pools and addresses in use, and the current plan.
 
+use crate::allocation_record::{accepted_vips, has_edited_annotation};
 use crate::cloud_needs::{CloudNeeds, requests_nothing};
 use crate::free_addresses::{AddressUsage, PoolState, Reserver};
 use crate::plan::Plan;
 use crate::pool_choice::AutomaticPools;
 use crate::port_ranges::PortRanges;
 use crate::refusal::RefusalReason;
-use crate::request::{has_new_request, metallb_ips, recorded_request};
-use crate::service_write::{PendingEdit, has_provider_marks};
+use crate::request::{
+    NO_REQUEST, current_request, has_new_request, metallb_ips, recorded_request,
+    request_without_own_pool,
+};
+use crate::service_write::has_provider_marks;
 use crate::sharing_keys::{SharingGroup, SharingKeys, sharing_key};
 use crate::sorted_vec_set::SortedVecSet;
 use crate::wait_queues::WaitQueues;
@@ -79,8 +83,10 @@ pub(crate) struct ServiceRecord {
     pub(crate) new_ports: Vec<ServicePort>,
     /// The owned addresses that are not in its pool any more.
     pub(crate) outside_pool: SortedVecSet<Vip>,
-    /// Changes by the user that the next write has to complete.
-    pub(crate) pending_edit: PendingEdit,
+    /// Its request before `kubectl replace` removed our label and records, until they are written again.
+    /// `None` also if neither version requests anything. Without it, a leftover annotation of MetalLB
+    /// would look like the request of a new Service.
+    pub(crate) request_before_replacement: Option<String>,
     /// Whether this provider has ever managed it.
     pub(crate) was_managed: bool,
 }
@@ -300,9 +306,8 @@ impl IpamState {
         self.to_reconcile.extend(self.plan.refusals.keys().cloned());
         self.to_reconcile.append(&mut self.waiting_for_pools);
         self.requeue_wrong_marks();
-        if let Some(before) = before {
-            self.update_outside_pool_addresses(&before);
-        }
+        self.requeue_dependent_on_pools();
+        self.update_outside_pool_warnings(before.as_ref());
     }
 
     /// Makes the Service hold the `decided` addresses, those decided before for the same version, and those in its
@@ -313,13 +318,33 @@ impl IpamState {
         }
         let Some(record) = self.records.get(key) else { return };
         let mut wanted = self.claimed_vips(&record.service);
-        // A Service must not block the addresses of a pool that is not for it.
-        wanted.retain(|vip| {
-            let reason = self.admission_refusal(record, *vip).map(|refusal| refusal.reason);
-            record.service.has_in_status(*vip) || reason != Some(RefusalReason::NotAllowed)
-        });
+        wanted.retain(|vip| self.may_hold(record, *vip));
         wanted.extend(&record.in_flight);
         self.set_held(key, wanted);
+    }
+
+    /// A Service must not block the addresses of a pool that is not for it.
+    fn may_hold(&self, record: &ServiceRecord, vip: Vip) -> bool {
+        let reason = self.admission_refusal(record, vip).map(|refusal| refusal.reason);
+        record.service.has_in_status(vip) || reason != Some(RefusalReason::NotAllowed)
+    }
+
+    /// Releases the addresses that the Services to reconcile may not hold. Otherwise they would block
+    /// those with a lower key, but only in the plan that follows a start or their edit.
+    pub(crate) fn release_forbidden_addresses(&mut self) {
+        let mut released = Vec::new();
+        for key in &self.to_reconcile {
+            let Some(record) = self.records.get(key) else { continue };
+            let is_allowed =
+                |vip: &Vip| record.in_flight.contains(vip) || self.may_hold(record, *vip);
+            if !record.held.iter().all(is_allowed) {
+                released
+                    .push((key.clone(), record.held.iter().copied().filter(is_allowed).collect()));
+            }
+        }
+        for (key, allowed) in released {
+            self.set_held(&key, allowed);
+        }
     }
 
     /// Returns the addresses in the fields of a Service, and those that it waits for by the annotation of MetalLB.
@@ -419,50 +444,73 @@ impl ServiceRecord {
     /// Creates the entry for a new Service. During the initial list the label of this provider proves that the
     /// Service owns its addresses; a Service that appears later may have been copied with its label.
     fn new(service: Service, is_managed: bool, services_synced: bool) -> Self {
-        let requested = service.requested_addresses().unwrap_or_default();
-        let owned = if service.is_managed && !services_synced {
-            requested_vips(&requested).collect()
-        } else {
-            SortedVecSet::default()
-        };
+        let mut owned = SortedVecSet::default();
+        let mut new_ports = Vec::new();
+        if service.is_managed && !services_synced {
+            owned = accepted_vips(&service).into_iter().collect();
+            new_ports = ports_missing_in_status(&service);
+        }
         Self {
             was_managed: is_managed,
             service,
             held: SortedVecSet::default(),
             in_flight: SortedVecSet::default(),
-            new_ports: Vec::new(),
+            new_ports,
             owned,
             outside_pool: SortedVecSet::default(),
-            pending_edit: PendingEdit::default(),
+            request_before_replacement: None,
         }
     }
 
     /// Returns the request that its addresses were chosen for, if that is known.
-    pub(crate) fn former_request(&self) -> Option<&str> {
-        recorded_request(&self.service).or(self.pending_edit.unrecorded_request.as_deref())
-    }
-
-    /// Returns the former request if the Service was replaced by its manifest, which lacks our label and records. `None` also
-    /// if neither version requests anything.
-    pub(crate) fn request_before_replacement(&self) -> Option<&str> {
-        if self.service.is_managed {
-            return None;
+    pub(crate) fn former_request(&self) -> Option<String> {
+        let service = &self.service;
+        if let Some(recorded) = recorded_request(service) {
+            return Some(recorded.to_owned());
         }
-        self.pending_edit.unrecorded_request.as_deref()
+        if service.is_managed && service.options.by_provider.annotation {
+            return request_without_own_pool(service);
+        }
+        self.request_before_replacement.clone()
     }
 
     /// Returns whether it has requested another pool, or other addresses by the annotation of MetalLB, since it got its own.
     pub(crate) fn has_edited_request(&self) -> bool {
-        self.former_request().is_some_and(|former| has_new_request(&self.service, former))
+        self.former_request().is_some_and(|former| has_new_request(&self.service, &former))
     }
 
     fn update(&mut self, service: Service, is_managed: bool) {
         self.was_managed |= is_managed;
         self.in_flight = SortedVecSet::default();
         self.record_new_ports(&service);
-        self.pending_edit = PendingEdit::after_change(&self.service, &service, &self.pending_edit);
+        self.keep_request_if_replaced(&service);
+        // An address that the user has given up is free for a request, so that two Services can swap theirs.
+        if has_edited_annotation(&service) {
+            let annotated = annotated_vips(&service);
+            self.owned.retain(|vip| annotated.contains(vip));
+        }
         self.service = service;
     }
+
+    fn keep_request_if_replaced(&mut self, after: &Service) {
+        if after.is_managed || recorded_request(after).is_some() {
+            self.request_before_replacement = None;
+        } else if self.service.is_managed {
+            let former = self.former_request().unwrap_or_else(|| current_request(&self.service));
+            if former != NO_REQUEST || current_request(after) != NO_REQUEST {
+                self.request_before_replacement = Some(former);
+            }
+        }
+    }
+}
+
+/// Returns the ports that the announcer has not confirmed. A status without ports tells nothing.
+fn ports_missing_in_status(service: &Service) -> Vec<ServicePort> {
+    let confirmed: BTreeSet<_> = service.ingress.iter().flat_map(|entry| &entry.ports).collect();
+    if confirmed.is_empty() {
+        return Vec::new();
+    }
+    service.ports.iter().filter(|port| !confirmed.contains(port)).copied().collect()
 }
 
 /// Returns the addresses in `requests`, without DHCP requests.

@@ -22,3 +22,4 @@ mod reserved;
 mod sharing;
 mod sharing_keys;
 mod shortage;
+mod unseen_edits;

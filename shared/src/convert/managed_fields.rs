@@ -1,14 +1,16 @@
-//! Reads from `metadata.managedFields` which of the fields that the programs write are in an applied manifest. All else
-//! is skipped without being stored.
+//! Reads from `metadata.managedFields` which of the fields that the programs write are in an applied
+//! manifest, and which are from the cloud provider. All else is skipped without being stored.
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use types::kubernetes::AppliedFields;
+use types::annotations::FIELD_MANAGER;
+use types::kubernetes::{AppliedFields, ProviderFields};
 
 /// The fields of one manager.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ManagedFieldsEntry {
+    manager: Option<String>,
     operation: Option<String>,
     #[serde(rename = "fieldsV1")]
     fields: Option<Fields>,
@@ -75,4 +77,15 @@ pub(super) fn applied_fields(entries: &[ManagedFieldsEntry]) -> AppliedFields {
         }
     }
     applied
+}
+
+/// Returns the address fields of our own manager. It loses a field when another one changes the value.
+pub(super) fn provider_fields(entries: &[ManagedFieldsEntry]) -> ProviderFields {
+    let mut written = ProviderFields::default();
+    for entry in entries.iter().filter(|entry| entry.manager.as_deref() == Some(FIELD_MANAGER)) {
+        let Some(Fields { metadata, spec }) = &entry.fields else { continue };
+        written.annotation |= metadata.annotations.loadbalancer_ips.is_some();
+        written.load_balancer_ip |= spec.load_balancer_ip.is_some();
+    }
+    written
 }

@@ -1,7 +1,7 @@
 //! Parses Services without `managedFields`. They are a third of the response, and would be most of the memory needed
-//! while a list is read; four flags are all that is kept of them.
+//! while a list is read; a few flags are all that is kept of them.
 
-use crate::convert::managed_fields::{ManagedFieldsEntry, applied_fields};
+use crate::convert::managed_fields::{ManagedFieldsEntry, applied_fields, provider_fields};
 use k8s_openapi::api::core::v1::{Service, ServiceSpec, ServiceStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use kube::Resource;
@@ -9,7 +9,7 @@ use kube::core::NamespaceResourceScope;
 use serde::{Deserialize, Deserializer};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use types::kubernetes::AppliedFields;
+use types::kubernetes::{AppliedFields, ProviderFields};
 
 /// A Service without `managedFields`.
 #[derive(Debug, Clone, Deserialize)]
@@ -19,6 +19,8 @@ pub struct ServiceObject {
     pub metadata: ObjectMeta,
     /// What `managedFields` say about applied manifests.
     pub applied: AppliedFields,
+    /// What they say about the cloud provider.
+    pub by_provider: ProviderFields,
     /// `spec`.
     pub spec: Option<ServiceSpec>,
     /// `status`.
@@ -35,8 +37,10 @@ struct ParsedService {
 
 impl From<ParsedService> for ServiceObject {
     fn from(ParsedService { metadata, spec, status }: ParsedService) -> Self {
-        let applied = applied_fields(metadata.managed_fields.as_deref().unwrap_or_default());
-        Self { metadata: metadata.into(), applied, spec, status }
+        let entries = metadata.managed_fields.as_deref().unwrap_or_default();
+        let applied = applied_fields(entries);
+        let by_provider = provider_fields(entries);
+        Self { metadata: metadata.into(), applied, by_provider, spec, status }
     }
 }
 
@@ -111,6 +115,23 @@ impl From<UsedMetadata> for ObjectMeta {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn only_fields_of_our_manager_are_from_the_provider() {
+        let spec = json!({"f:spec": {"f:loadBalancerIP": {}}});
+        let annotation =
+            json!({"f:metadata": {"f:annotations": {"f:kube-vip.io/loadbalancerIPs": {}}}});
+        let entries = json!([
+            {"manager": "kubectl-edit", "operation": "Update", "fieldsV1": spec},
+            {"manager": "kube-vip", "operation": "Update", "fieldsV1": annotation},
+        ]);
+        let object: ServiceObject =
+            serde_json::from_value(json!({"metadata": {"managedFields": entries}})).unwrap();
+        assert_eq!(
+            object.by_provider,
+            ProviderFields { annotation: true, load_balancer_ip: false }
+        );
+    }
 
     #[test]
     fn only_applied_fields_are_kept_of_managed_fields() {

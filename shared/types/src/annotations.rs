@@ -10,6 +10,9 @@ pub const SHARING_KEY: &str = "kube-vip.io/sharing-key";
 pub const ALLOCATED_FROM: &str = "kube-vip.io/allocated-from-pool";
 /// The request that the addresses were chosen for, written by the cloud provider so that it recognises an edit.
 pub const ALLOCATED_FOR: &str = "kube-vip.io/allocated-for";
+/// The addresses that the cloud provider has last accepted and how they were chosen, written by it so
+/// that it recognises an edit.
+pub const ALLOCATION: &str = "kube-vip.io/allocation";
 /// Requested addresses whose named pool does not admit the Service, written by the cloud provider. Nodes do not announce them.
 pub const REFUSED_ADDRESSES: &str = "kube-vip.io/refused-addresses";
 /// Addresses whose pool says where or how they are announced, written by the cloud provider. A node that does not know that pool
@@ -134,6 +137,8 @@ pub const RENEWED: &str = "kube-vip.io/renewed";
 /// On a Service: the resourceVersion at which a new leader of the cloud provider wrote this annotation. The
 /// write changes the version, so that the API server rejects decisions of the previous leader.
 pub const FENCE: &str = "kube-vip.io/fence";
+/// The field manager of both programs. The API server takes it from the user agent.
+pub const FIELD_MANAGER: &str = "kube-vip";
 /// Label on Services managed by the cloud provider.
 pub const IMPLEMENTATION_LABEL: &str = "implementation";
 /// Value of [`IMPLEMENTATION_LABEL`].

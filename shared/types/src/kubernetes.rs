@@ -131,6 +131,13 @@ pub struct ServiceOptions {
     /// Which of its fields are from an applied manifest.
     #[serde(default)]
     pub applied: AppliedFields,
+    /// Which of its address fields the cloud provider has written.
+    #[serde(default, skip_serializing_if = "ProviderFields::is_empty")]
+    pub by_provider: ProviderFields,
+    /// Value of [`crate::annotations::ALLOCATION`], not parsed. Nearly every load balancer has one, so
+    /// it is not in `allocation`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allocation_record: Option<Box<str>>,
     /// What direct server return depends on.
     #[serde(default)]
     pub dsr: DsrOptions,
@@ -190,6 +197,23 @@ pub struct AppliedFields {
     pub hwaddr: bool,
     /// [`crate::annotations::REQUESTED_IP`].
     pub requested_ip: bool,
+}
+
+/// The address fields whose present value is from the cloud provider, by `metadata.managedFields`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct ProviderFields {
+    /// [`crate::annotations::LOADBALANCER_IPS`].
+    pub annotation: bool,
+    /// `spec.loadBalancerIP`.
+    pub load_balancer_ip: bool,
+}
+
+impl ProviderFields {
+    /// Whether it has written neither.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        !self.annotation && !self.load_balancer_ip
+    }
 }
 
 /// The fields of a Service in use.

@@ -1,9 +1,10 @@
 //! What can be read off a Service, reckoned afresh and as simply as can be.
 
+use ipam::plan::Plan;
 use std::collections::BTreeSet;
 use types::address::{AddressRequest, Vip};
 use types::annotations::CLEANUP_FINALIZER;
-use types::kubernetes::{Service, ServiceType};
+use types::kubernetes::{FamilyPolicy, Service, ServiceKey, ServiceType};
 
 /// The addresses in a comma-separated text; what is none is passed over.
 pub(super) fn addresses_in(text: Option<&str>) -> BTreeSet<Vip> {
@@ -72,4 +73,53 @@ pub(super) fn share_by_key(one: &Service, other: &Service) -> bool {
         && key(one) == key(other)
         && one.traffic_policy == other.traffic_policy
         && !collide(one, other)
+}
+
+/// Whether the provider tells the Service of a problem.
+pub(super) fn has_warning(plan: &Plan, key: &ServiceKey) -> bool {
+    plan.refusals.contains_key(key)
+        || plan.outside_pool.contains_key(key)
+        || plan.unmet_requests.contains_key(key)
+}
+
+/// The pool of [`super::edit_rounds`] that its first address is in.
+pub(super) fn pool_of(service: &Service) -> Option<&'static str> {
+    let first = annotated(service).first()?.to_string();
+    let prefixes = [
+        ("public", ["10.0.1.", "2001:db8:1:"]),
+        ("inner", ["10.0.2.", "2001:db8:2:"]),
+        ("manual", ["10.0.3.", "2001:db8:3:"]),
+    ];
+    let is_in = |prefixes: &[&str; 2]| prefixes.iter().any(|prefix| first.starts_with(prefix));
+    prefixes.iter().find(|(_, prefixes)| is_in(prefixes)).map(|(name, _)| *name)
+}
+
+/// What its fields for addresses and families ask for, and its annotation lacks.
+pub(super) fn unmet_field(service: &Service) -> Option<&'static str> {
+    let has = annotated(service);
+    if !addresses_in(service.load_balancer_ip.as_deref()).is_subset(&has) {
+        return Some("has another address in its spec");
+    }
+    let listed = service.requested_addresses().unwrap_or_default();
+    let families: BTreeSet<_> = listed.iter().map(|address| address.family()).collect();
+    if families.iter().any(|family| !service.families.contains(family)) {
+        return Some("has an address of another family");
+    }
+    if service.family_policy == FamilyPolicy::RequireDualStack && families.len() < 2 {
+        return Some("lacks a family");
+    }
+    None
+}
+
+/// The same, and what it asks of the pools of [`super::edit_rounds`].
+pub(super) fn unmet_request(service: &Service) -> Option<&'static str> {
+    let options = service.options.allocation.clone().unwrap_or_default();
+    let of_metallb = addresses_in(options.metallb_ips.as_ref().map(|ips| ips.value.as_str()));
+    if !of_metallb.is_subset(&annotated(service)) {
+        return Some("lacks the address in the annotation of MetalLB");
+    }
+    if options.pool.is_some() && options.pool.as_deref() != pool_of(service) {
+        return Some("is not in the pool that it asks for");
+    }
+    unmet_field(service)
 }

@@ -1,6 +1,8 @@
 //! What must hold once nothing fails any more.
 
-use super::expected::{collide, has_its_own, is_held, is_marked, is_served, named, shown};
+use super::expected::{
+    collide, has_its_own, has_warning, is_held, is_marked, is_served, named, shown, unmet_field,
+};
 use super::user_actions::blank;
 use super::{Run, Violation};
 use ipam::plan::Plan;
@@ -46,6 +48,16 @@ impl Run {
                 return Err(self.violation(format!("{wrong}: {service:?}")));
             }
         }
+        let mut next_leader = self.server.listed_by_new_provider();
+        // Which of two rivals was first is lost with the leader, unless a status shows it.
+        let is_accepted = |key: &ServiceKey| !plan.refusals.contains_key(key);
+        if let Some((key, write)) = next_leader.plan().writes.iter().find(|(it, _)| is_accepted(it))
+        {
+            let service = self.server.services().get(key);
+            return Err(
+                self.violation(format!("a new leader would write {write:?} to {service:?}"))
+            );
+        }
         Ok(())
     }
 
@@ -59,6 +71,11 @@ impl Run {
         if !is_served(service) {
             return (ours && !service.deleting && is_marked(service))
                 .then(|| format!("{key} is no load balancer and was not cleaned up"));
+        }
+        if !has_warning(plan, key)
+            && let Some(unmet) = unmet_field(service)
+        {
+            return Some(format!("{key} {unmet}, without a Warning"));
         }
         let Some(refusal) = plan.refusals.get(key) else {
             let rightly_has = |other: &Service| {

@@ -3,6 +3,7 @@
 
 use ipam::free_addresses::Reserver;
 use ipam::service_write::{Edit, ServiceWrite};
+use ipam::state::{Event, IpamState};
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::kubernetes::{ResourceVersion, Service, ServiceKey};
@@ -31,7 +32,7 @@ impl Change {
 }
 
 /// What is stored.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Server {
     services: BTreeMap<ServiceKey, Service>,
     pools: Option<PoolData>,
@@ -91,8 +92,33 @@ impl Server {
         self.reserved.insert(reserver, addresses);
     }
 
-    /// Stores `service` under a new version and, where it is new, a new UID; removes it where nothing keeps it.
+    /// Returns the state of a provider that has just listed everything.
+    pub(super) fn listed_by_new_provider(&self) -> IpamState {
+        let mut provider = IpamState::new(None).awaiting_pools();
+        for service in self.services.values() {
+            provider.apply(Event::ServiceUpdated(service.clone()));
+        }
+        for (reserver, addresses) in &self.reserved {
+            provider.apply(Event::ReservedAddressesChanged(reserver.clone(), addresses.clone()));
+        }
+        provider.apply(Event::ServicesSynced);
+        provider.apply(Event::ReservedAddressesSynced);
+        provider.apply(Event::PoolsChanged(self.pools.clone()));
+        provider
+    }
+
+    /// Stores what somebody else than a provider has made of `service`, who thereby manages the changed fields.
     pub(super) fn store(&mut self, mut service: Service) {
+        if let Some(before) = self.services.get(&service.key) {
+            let by_provider = &mut service.options.by_provider;
+            by_provider.annotation &= service.loadbalancer_ips == before.loadbalancer_ips;
+            by_provider.load_balancer_ip &= service.load_balancer_ip == before.load_balancer_ip;
+        }
+        self.store_version(service);
+    }
+
+    /// Stores `service` under a new version and, where it is new, a new UID; removes it where nothing keeps it.
+    fn store_version(&mut self, mut service: Service) {
         let revision = self.history.len().saturating_add(1);
         service.version = ResourceVersion(revision.to_string());
         if !self.services.contains_key(&service.key) {
@@ -123,7 +149,7 @@ impl Server {
         carry_out(write, &mut service);
         // What changes nothing makes no new version; the text of a fence is never the same.
         if service != *stored || matches!(write.fence, Edit::Set(_)) {
-            self.store(service);
+            self.store_version(service);
         }
         Answer::Written
     }
@@ -131,8 +157,19 @@ impl Server {
 
 /// What `write` makes of `service`.
 fn carry_out(write: &ServiceWrite, service: &mut Service) {
+    let (annotation, spec) = (service.loadbalancer_ips.clone(), service.load_balancer_ip.clone());
     edit_text(&write.annotation, &mut service.loadbalancer_ips);
     edit_text(&write.load_balancer_ip, &mut service.load_balancer_ip);
+    // A manager gets only the fields whose value it changes.
+    if service.loadbalancer_ips != annotation {
+        service.options.by_provider.annotation = service.loadbalancer_ips.is_some();
+    }
+    if service.load_balancer_ip != spec {
+        service.options.by_provider.load_balancer_ip = service.load_balancer_ip.is_some();
+    }
+    let mut record = service.options.allocation_record.take().map(String::from);
+    edit_text(&write.record, &mut record);
+    service.options.allocation_record = record.map(String::into_boxed_str);
     edit_text(&write.interface, &mut service.interface);
     if write.allocated_from != Edit::Keep || write.allocated_for != Edit::Keep {
         let options = service.options.allocation.get_or_insert_default();

@@ -38,6 +38,11 @@ impl FakeApiServer {
     pub(super) fn edit(&mut self, key: &ServiceKey, edit: impl FnOnce(&mut Service)) -> Event {
         let mut service = self.services[key].clone();
         edit(&mut service);
+        // A manager loses the fields that another one changes.
+        let before = &self.services[key];
+        let by_provider = &mut service.options.by_provider;
+        by_provider.annotation &= service.loadbalancer_ips == before.loadbalancer_ips;
+        by_provider.load_balancer_ip &= service.load_balancer_ip == before.load_balancer_ip;
         self.store(service)
     }
 
@@ -55,8 +60,19 @@ impl FakeApiServer {
 
 /// Applies the changes of `write` to `service`.
 pub(super) fn apply_write(write: &ServiceWrite, service: &mut Service) {
+    let (annotation, spec) = (service.loadbalancer_ips.clone(), service.load_balancer_ip.clone());
     edit_text(&write.annotation, &mut service.loadbalancer_ips);
     edit_text(&write.load_balancer_ip, &mut service.load_balancer_ip);
+    // A manager gets only the fields whose value it changes.
+    if service.loadbalancer_ips != annotation {
+        service.options.by_provider.annotation = service.loadbalancer_ips.is_some();
+    }
+    if service.load_balancer_ip != spec {
+        service.options.by_provider.load_balancer_ip = service.load_balancer_ip.is_some();
+    }
+    let mut record = service.options.allocation_record.take().map(String::from);
+    edit_text(&write.record, &mut record);
+    service.options.allocation_record = record.map(String::into_boxed_str);
     edit_text(&write.interface, &mut service.interface);
     if write.allocated_from != Edit::Keep || write.allocated_for != Edit::Keep {
         let options = service.options.allocation.get_or_insert_default();

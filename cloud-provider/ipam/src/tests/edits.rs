@@ -74,7 +74,8 @@ fn fields_that_always_differed_stay_unchanged() {
         .store(Service { load_balancer_ip: spec.clone(), ..annotated("shop", "web", "192.0.2.7") });
     fixture.settle();
     fixture.edit(&key, |service| service.loadbalancer_ips = Some("192.0.2.9".to_owned()));
-    assert_eq!(fixture.settle(), Plan::default());
+    assert!(fixture.settle().unmet_requests[&key].contains("disagree"));
+    assert_eq!(fixture.addresses(&key), "192.0.2.9");
     assert_eq!(fixture.service(&key).load_balancer_ip, spec);
 }
 

@@ -139,6 +139,18 @@ impl NaiveAllocator {
         enough.then_some(given)
     }
 
+    /// Gives the Services with `PreferDualStack` and one address the other family, if it is free now.
+    fn add_missing_families(&mut self, pool_config: &PoolConfig) {
+        for (key, (mut waiting, ips)) in self.given.clone() {
+            if waiting.family_policy != FamilyPolicy::PreferDualStack || ips.len() > 1 {
+                continue;
+            }
+            waiting.families.retain(|family| *family != Family::of(ips[0]));
+            let added = self.allocate(pool_config, &waiting).unwrap_or_default();
+            self.given.get_mut(&key).unwrap().1.extend(added);
+        }
+    }
+
     fn holders(&self, ip: IpAddr) -> impl Iterator<Item = &Service> {
         self.given.values().filter(move |(_, ips)| ips.contains(&ip)).map(|(service, _)| service)
     }
@@ -188,6 +200,7 @@ proptest! {
                         }
                     }
                     fixture.settle();
+                    naive_allocator.add_missing_families(&pool_config);
                 }
                 Step::Create(_) => {}
             }

@@ -258,7 +258,9 @@ fn service_with_a_dns_name_is_left_alone() {
         // An edit of other fields does not change that.
         fixture.edit(&key, |service| service.load_balancer_ip = Some("192.0.2.9".to_owned()));
         fixture.edit(&key, |service| service.families = vec![Family::V4]);
-        assert_eq!(fixture.plan(), Plan::default());
+        let mut plan = fixture.plan();
+        assert!(plan.unmet_requests.remove(&key).unwrap().contains("disagree"));
+        assert_eq!(plan, Plan::default());
         fixture.edit(&key, |service| service.deleting = true);
         assert!(!fixture.cluster.services.contains_key(&key), "no finalizer holds it");
     }
@@ -290,7 +292,9 @@ fn service_may_change_between_the_pool_and_a_dns_name() {
     let from_pool = fixture.addresses(&key).to_owned();
     assert!(from_pool.starts_with("10.0.0."), "{from_pool}");
     fixture.edit(&key, |service| service.loadbalancer_ips = Some("lb.example".to_owned()));
-    assert_eq!(fixture.plan(), Plan::default());
+    assert_eq!(fixture.settle(), Plan::default());
+    let named = fixture.service(&key);
+    assert_eq!((&named.load_balancer_ip, &named.options.allocation_record), (&None, &None));
     fixture.edit(&key, |service| service.has_fence = true);
     assert_eq!(fixture.settle(), Plan::default());
     assert!(!fixture.service(&key).has_fence, "what a former leader left is removed");

@@ -147,6 +147,8 @@ fn announcer_annotations_are_kept() {
     });
     let expected = ServiceOptions {
         applied: Default::default(),
+        by_provider: Default::default(),
+        allocation_record: None,
         dsr: DsrOptions { request: DsrRequest::On, ..DsrOptions::default() },
         lost_nodes: None,
         is_cloud_control_plane: true,

@@ -446,6 +446,8 @@ fn service_options() -> impl Strategy<Value = ServiceOptions> {
                 dhcp: None,
                 is_cloud_control_plane: false,
                 applied: Default::default(),
+                by_provider: Default::default(),
+                allocation_record: None,
                 location: None,
                 allocation: None,
                 labels: Default::default(),
