@@ -20,6 +20,7 @@ mod lost_nodes;
 mod node_addresses;
 mod observability;
 mod pending;
+mod pool_edits;
 mod preferred_nodes;
 mod process_pairs;
 mod reboots;

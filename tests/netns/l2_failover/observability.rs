@@ -53,7 +53,7 @@ async fn agreed(lan: &Lan, nodes: &[String], owner: &str) -> Result<Vec<Status>>
 }
 
 /// What `node` answers on its page: the status, and what it says.
-async fn page(lan: &Lan, node: &str, path: &str) -> Result<(String, String)> {
+pub(super) async fn page(lan: &Lan, node: &str, path: &str) -> Result<(String, String)> {
     let mut command = lan.on(node, "curl");
     let url = format!("http://127.0.0.1:2112{path}");
     command.args(["--silent", "--show-error", "--noproxy", "*", "--max-time", "5"]);
