@@ -183,7 +183,9 @@ fn parse_entries(
 }
 
 fn parse_yaml(text: &str) -> Result<OrderedMap, String> {
-    serde_saphyr::from_str(text)
+    // Otherwise more than 32 lines of comments before a list are an error.
+    let options = serde_saphyr::options! { emit_comments: false };
+    serde_saphyr::from_str_with_options(text, options)
         .map_err(|error| error.without_snippet().render_with_formatter(&UserMessageFormatter))
 }
 

@@ -54,7 +54,9 @@ pub fn control_plane_endpoint(object: &ConfigMap) -> ControlPlaneEndpoint {
     let Some(text) = data.and_then(|data| data.get("ClusterConfiguration")) else {
         return ControlPlaneEndpoint::Unset;
     };
-    match serde_saphyr::from_str::<ClusterConfiguration>(text) {
+    // Otherwise more than 32 lines of comments before a list are an error.
+    let options = serde_saphyr::options! { emit_comments: false };
+    match serde_saphyr::from_str_with_options::<ClusterConfiguration>(text, options) {
         Ok(configuration) => {
             parse_endpoint(configuration.control_plane_endpoint.unwrap_or_default().trim())
         }

@@ -7,6 +7,12 @@ use types::address::Vip;
 use types::kubernetes::ObjectKey;
 
 #[test]
+fn list_may_follow_many_lines_of_comments() {
+    let text = format!("vips:\n{}  - 192.0.2.1\n", "  # a line\n".repeat(2_000));
+    assert_eq!(parse_object(&text), Ok(serde_json::json!({"vips": ["192.0.2.1"]})));
+}
+
+#[test]
 fn every_option_in_a_configuration_file_is_applied() {
     let yaml = "\
 enableARP: true
