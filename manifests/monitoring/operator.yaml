@@ -122,6 +122,18 @@ spec:
         summary: Node {{ $labels.node }} has no BGP session with {{ $labels.peer }}
         description: >-
           This router sends no traffic for Services to the node. "kube-vip bgp" in the pod of the node shows the last error.
+    - alert: KubeVipBfdSessionDown
+      expr: >-
+        (kube_vip_bfd_session_up == 0)
+        * on (job, instance) group_left (node) kube_vip_build_info
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: BFD of node {{ $labels.node }} with {{ $labels.peer }} is down
+        description: >-
+          The router notices a loss of this node only at the end of the BGP hold time. "kube-vip doctor" in the pod of the node says
+          what to check.
     - alert: KubeVipPoolNearlyFull
       expr: max by (pool, family) (kube_vip_cloud_provider_pool_free < 0.1 * kube_vip_cloud_provider_pool_size)
       for: 10m

@@ -14,6 +14,7 @@ kube_vip_build_info{node="n1",version="1"} 1
 kube_vip_owned_addresses 2
 kube_vip_announced_addresses 2
 kube_vip_bgp_prefixes_unadvertisable{peer="192.0.2.1:179"} 0
+kube_vip_bfd_session_up{peer="192.0.2.1:179"} 1
 kube_vip_cloud_failing 0
 kube_vip_cloud_addresses_unassigned 0
 kube_vip_config_file_faulty 0
@@ -44,9 +45,10 @@ kube_vip_cloud_provider_invalid_config_keys{key=\"range-global\"} 0
 const STANDBY: &str = "kube_vip_cloud_provider_leader 0";
 
 /// A gauge, its value at a fault, the alert, and the minutes that it waits.
-const FAULTS: [(&str, &str, &str, usize); 13] = [
+const FAULTS: [(&str, &str, &str, usize); 14] = [
     ("announced_addresses", "1", "AddressNotAnnounced", 2),
     ("bgp_prefixes_unadvertisable", "1", "BgpPrefixesNotAdvertised", 10),
+    ("bfd_session_up", "0", "BfdSessionDown", 10),
     ("cloud_failing", "1", "CloudFailing", 5),
     ("cloud_addresses_unassigned", "1", "CloudAddressUnassigned", 5),
     ("config_file_faulty", "1", "ConfigFileFaulty", 5),
