@@ -46,6 +46,7 @@
 //! | `conflict: 192.0.2.10` | another host keeps answering for this address |
 //! | `probed: {192.0.2.10: true}` | whether a host answers for addresses that no node announces |
 //! | `unusedGateways: [203.0.113.1]` | gateways of pools that no route of the node uses |
+//! | `unrouted: [203.0.113.96/28]` | addresses of pools for which the kernel has refused the routes to the gateway |
 //! | `pools: {cidr-shop: 192.0.2.8/29}` | the ConfigMap with pools and peers; `null`: it does not exist |
 //! | `gateways: {eth0: [192.0.2.1]}` | gateways of the default routes |
 //! | `passwords: {tor: secret}` | password files of BGP peers; `null`: missing |

@@ -497,7 +497,7 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
     plan.pool_gateways = vip_groups.pool_gateways;
     plan.peer_vips = vip_groups.peer_vips;
     plan.vip_groups = vip_groups.by_interface;
-    features.restrict_vip_groups(&mut plan);
+    features.give_up_unusable(&mut plan, config);
     features.plan_restart_checks(&mut plan, state, config);
     if state.shutting_down {
         plan.sole_vips = sole_vips::find(&plan, all, config);

@@ -70,6 +70,7 @@ enum Fact {
     Leased(BTreeMap<String, Answer>),
     Cloud(BTreeMap<Vip, String>),
     UnusedGateways(BTreeSet<IpAddr>),
+    Unrouted(Vec<IpNet>),
     Gateways(BTreeMap<InterfaceName, BTreeSet<IpAddr>>),
     Passwords(BTreeMap<String, Option<String>>),
     Shutdown(bool),
@@ -351,6 +352,7 @@ impl<'a> Given<'a> {
             Fact::Conflict(vip) => Event::Ownership(OwnershipEvent::AddressConflictConfirmed(vip)),
             Fact::Pools(data) => Event::Cluster(ClusterEvent::PoolsChanged(data)),
             Fact::UnusedGateways(gateways) => gateways_unused(gateways),
+            Fact::Unrouted(prefixes) => routes_refused(prefixes),
             Fact::Cloud(states) => {
                 let assignments =
                     states.into_iter().map(|(vip, state)| (vip, assignment(state))).collect();
@@ -515,6 +517,11 @@ fn unknown(written: &Value, read: &Value) -> Option<String> {
 
 fn gateways_unused(unused_gateways: BTreeSet<IpAddr>) -> Event {
     let problems = NetworkProblems { unused_gateways, ..NetworkProblems::default() };
+    Event::Feature(FeatureEvent::PoolNetworks(problems))
+}
+
+fn routes_refused(unrouted: Vec<IpNet>) -> Event {
+    let problems = NetworkProblems { unrouted, ..NetworkProblems::default() };
     Event::Feature(FeatureEvent::PoolNetworks(problems))
 }
 

@@ -42,20 +42,18 @@ fn unmet_requirement_of(announcement: &Announcement, config: &Config) -> Option<
 }
 
 /// Replaces what is `planned` for `services` by the plan for those of them that are `announced`, and have these traffic `rules`.
-/// This node has failed to route the answers from the addresses in `unrouted` to their gateway.
 pub(crate) fn replace_services(
     planned: &mut Arc<DsrServices>,
     services: &BTreeSet<ServiceKey>,
     announced: &[EligibleService<'_>],
     rules: &TrafficRules,
-    unrouted: &[IpNet],
     state: &State,
     config: &Config,
 ) {
     let plan = |eligible: &EligibleService<'_>| {
         Some((
             eligible.service.key.clone(),
-            Arc::new(plan_service(eligible, rules, unrouted, state, config)?),
+            Arc::new(plan_service(eligible, rules, state, config)?),
         ))
     };
     let new: DsrServices = announced.iter().filter_map(plan).collect();
@@ -69,7 +67,6 @@ pub(crate) fn replace_services(
 fn plan_service(
     eligible: &EligibleService<'_>,
     rules: &TrafficRules,
-    unrouted: &[IpNet],
     state: &State,
     config: &Config,
 ) -> Option<DsrService> {
@@ -94,10 +91,6 @@ fn plan_service(
     let mut endpoints = state.cluster.ready_endpoints(&service.key);
     if let Some(with_gateway) = nodes_with_gateway(eligible) {
         endpoints.retain(|node, _| with_gateway.contains(node));
-    }
-    // No other node knows of this failure. They pass nothing to a node that makes no offer.
-    if vips.iter().any(|vip| unrouted.iter().any(|prefix| prefix.contains(&vip.ip()))) {
-        endpoints.remove(&config.node);
     }
     (!vips.is_empty()).then(|| DsrService {
         uid: service.uid.clone(),
@@ -125,6 +118,23 @@ fn nodes_with_gateway<'a>(eligible: &'a EligibleService<'_>) -> Option<&'a BTree
         return None;
     }
     eligible.candidates.as_ref()?.selected_by_pool()
+}
+
+/// Leaves this `node` out of the Services whose answers it has failed to route to their gateway. No
+/// other node knows of that, but they pass nothing to a node that makes no offer.
+pub(crate) fn give_up_unrouted(
+    planned: &mut Arc<DsrServices>,
+    unrouted: &[IpNet],
+    node: &NodeName,
+) {
+    if unrouted.is_empty() {
+        return;
+    }
+    for service in Arc::make_mut(planned).values_mut() {
+        if service.vips.iter().any(|vip| unrouted.iter().any(|prefix| prefix.contains(&vip.ip()))) {
+            Arc::make_mut(service).endpoints.remove(node);
+        }
+    }
 }
 
 /// Names the nodes that have ready pods of a Service, and lack its gateway.

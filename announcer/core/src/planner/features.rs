@@ -314,12 +314,17 @@ impl Features {
         }
     }
 
-    /// Takes this node out of the candidates for VIP groups of `plan` that it cannot serve.
-    pub(super) fn restrict_vip_groups(&self, plan: &mut Plan) {
+    /// Takes this node out of the candidates for the VIP groups and DSR shares of `plan` that it cannot serve.
+    pub(super) fn give_up_unusable(&self, plan: &mut Plan, config: &Config) {
         for groups in plan.vip_groups.values_mut() {
             self.cloud.give_up_refused(groups);
             pool_networks::planning::give_up_unrouted(groups, &self.network_problems);
         }
+        dsr::planning::give_up_unrouted(
+            &mut plan.dsr,
+            &self.network_problems.unrouted,
+            &config.node,
+        );
     }
 
     /// Adds the checks for those VIP groups of `plan` whose owner restarts, and their results.
@@ -400,16 +405,7 @@ impl ServiceParts {
     ) {
         let ConnectedServices { services, vips } = connected;
         let ClassifiedServices { announced, without_endpoints, not_announced, .. } = classified;
-        let unrouted = &features.network_problems.unrouted;
-        dsr::planning::replace_services(
-            &mut self.dsr,
-            services,
-            announced,
-            rules,
-            unrouted,
-            state,
-            config,
-        );
+        dsr::planning::replace_services(&mut self.dsr, services, announced, rules, state, config);
         lost_nodes::planning::replace_services(
             &mut self.lost_nodes,
             services,

@@ -26,6 +26,11 @@ steps:
       dsr: {shop/web: {vips: [192.0.2.17], ports: 1, endpoints: {n1: 1, n2: 1}}}
       warnings: {}
   - given:
+      - {unrouted: [192.0.2.16/28]}
+    plan:
+      dsr: {shop/web: {vips: [192.0.2.17], ports: 1, endpoints: {n2: 1}}}
+  - given:
+      - {unrouted: []}
       - {kind: Node, metadata: {name: n2, labels: {rack: b}}, status: {conditions: [{type: Ready, status: "True"}]}}
       - {pools: {pool-dmz: "{addresses: [192.0.2.16/28], nodes: [rack=a]}"}}
     plan:
