@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::annotations::ANNOUNCED_BY_POOL;
 use types::kubernetes::{Service, ServiceKey};
-use types::pools::{ALLOW_FEATURES_PREFIX, NAMED_POOL_PREFIX, Pool, Pools};
+use types::pools::{ALLOW_FEATURES_PREFIX, AnnounceMode, NAMED_POOL_PREFIX, Pool, Pools};
 use types::tenants::{check_address, forbidden_features};
 
 /// The findings about announcements, and the Services that they name.
@@ -116,6 +116,22 @@ fn effect_on(
         return None;
     }
     let pool = after.announcing_pool(first);
+    // Who writes that into the pool that has the address already means it.
+    if let Some(pool) = pool.filter(|pool| is_left_to_others(pool))
+        && let Some(before) = before
+        && service.has_in_status(first)
+        && before
+            .named_pool_of(first)
+            .is_none_or(|former| former.key != pool.key && !is_left_to_others(former))
+    {
+        let effect = Effect {
+            rule: Rule::NotAnnounced,
+            key: Some(pool.key.clone()),
+            outcome: "will not be announced".to_owned(),
+            detail: ", because the pool takes over the address and has \"announce: none\": choose another mode, or add that field in a second edit".to_owned(),
+        };
+        return Some((effect, vips));
+    }
     if let Some(pool) = pool
         && vips.iter().any(|vip| !pool.covers(*vip))
     {
@@ -141,6 +157,10 @@ fn effect_on(
         detail: ": if that is not intended, keep the addresses in this pool".to_owned(),
     };
     Some((effect, vips))
+}
+
+fn is_left_to_others(pool: &Pool) -> bool {
+    pool.announcement.as_ref().is_some_and(|fields| fields.announce == Some(AnnounceMode::None))
 }
 
 /// One version of the ConfigMap in a cluster.

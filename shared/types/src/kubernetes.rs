@@ -331,11 +331,13 @@ impl Service {
         self.conditions.as_ref()?.pool.as_ref()
     }
 
-    /// Returns the addresses of [`Self::pool_record`] that are still in its status. 0.4.0 changes the
-    /// addresses and leaves the record.
+    /// Returns the addresses of [`Self::pool_record`] that it still has, by its status or by the mark of
+    /// the cloud provider. 0.4.0 changes the addresses and leaves the record.
     pub fn recorded_vips(&self) -> impl Iterator<Item = Vip> {
         let vips = self.pool_record().into_iter().flat_map(|record| &record.vips);
-        vips.copied().filter(|vip| self.has_in_status(*vip))
+        vips.copied().filter(|vip| {
+            self.has_in_status(*vip) || self.marked_vips().any(|marked| marked == *vip)
+        })
     }
 
     /// Returns whether its status says that it has `vip`, and had it before any other Service.

@@ -10,6 +10,7 @@ use crate::model::problems::{NodeError, ServiceWarning};
 use crate::model::state::State;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use types::address::Vip;
 use types::bgp::Attributes;
 use types::pools::{NamedPeer, PoolAnnouncement};
@@ -78,35 +79,24 @@ pub(super) fn needed_peers(state: &State, config: &Config) -> BTreeMap<String, B
     by_pool
 }
 
-/// Returns why this node is not ready if an invalid peer should get the route to one of `vips`.
+/// Returns why this node is not ready if a peer that it has never known in a valid form should get the
+/// route to one of `vips`.
 pub(crate) fn unusable_peer_error<I: Iterator<Item = Vip>>(
     vips: impl Fn() -> I,
     state: &State,
     config: &Config,
 ) -> Option<NodeError> {
     let pools = &state.cluster.pools;
-    for (name, error, was_invalid_at_start) in pools.unusable_peers() {
-        for pool in pools.announced() {
-            let recipients = recipients(Some(&pool.announcement), config);
-            let is_recipient = |peer: &str| recipients.iter().any(|some| some.includes(peer));
-            let is_selected =
-                selects_this_node(&pool.announcement.nodes, state, config) != Some(false);
-            if !Announcement::resolve(config, Some(pool), false).bgp
-                || !is_recipient(name)
-                || !is_selected
-            {
-                continue;
-            }
-            // A further peer that was added with an error takes nothing away. If all nodes were unready
-            // for it, the next rollout would replace them all at once.
-            let has_other_peer = recipients.contains(&Recipients::Settings)
-                || pools.peers().any(|peer| is_recipient(&peer.name));
-            if !was_invalid_at_start && has_other_peer {
-                continue;
-            }
-            if vips().any(|vip| pools.of(vip).is_some_and(|own| own.name == pool.name)) {
-                return Some(NodeError::AddressesWithheld(format!("correct {error}")));
-            }
+    for (name, error) in pools.peers_invalid_from_start() {
+        let needs_peer = |pool: &Arc<AnnouncedPool>| {
+            Announcement::resolve(config, Some(pool), false).bgp
+                && recipients(Some(&pool.announcement), config)
+                    .iter()
+                    .any(|some| some.includes(name))
+                && selects_this_node(&pool.announcement.nodes, state, config) != Some(false)
+        };
+        if vips().filter_map(|vip| pools.of(vip)).any(needs_peer) {
+            return Some(NodeError::AddressesWithheld(format!("correct {error}")));
         }
     }
     None

@@ -56,8 +56,10 @@ pub struct KnownPools {
     /// Names of the pools that are invalid in `latest`.
     invalid: Vec<String>,
     peers: BTreeMap<String, NamedPeer>,
-    /// Names of the peers that have been invalid since this process first read the ConfigMap.
-    peers_invalid_from_start: BTreeSet<String>,
+    /// Keys of the pools and peers that have been invalid since this process first read the ConfigMap.
+    /// Only these make it unready: if a later edit made all nodes unready, the next rollout would
+    /// replace them all at once.
+    invalid_from_start: BTreeSet<String>,
     kept: KeptAddresses,
     /// Marked addresses whose pool this node has seen lose its fields. They must not go unannounced until the cloud provider
     /// has removed the mark.
@@ -92,6 +94,12 @@ impl KnownPools {
         self.update_peers(&latest);
         self.latest = latest;
         self.answer = Answer::Found;
+        let mut invalid: BTreeSet<String> =
+            self.faults().map(|fault| fault.key().to_owned()).collect();
+        if self.has_read_a_version {
+            invalid.retain(|key| self.invalid_from_start.contains(key));
+        }
+        self.invalid_from_start = invalid;
         self.has_read_a_version = true;
     }
 
@@ -131,15 +139,11 @@ impl KnownPools {
 
     fn update_peers(&mut self, latest: &Pools) {
         let mut before = std::mem::take(&mut self.peers);
-        let invalid_before = std::mem::take(&mut self.peers_invalid_from_start);
         for (name, parsed) in latest.peers() {
             if let Ok(peer) = parsed {
                 self.peers.insert(name.to_owned(), peer.clone());
-                continue;
-            }
-            self.peers.extend(before.remove_entry(name));
-            if !self.has_read_a_version || invalid_before.contains(name) {
-                self.peers_invalid_from_start.insert(name.to_owned());
+            } else {
+                self.peers.extend(before.remove_entry(name));
             }
         }
     }
@@ -219,13 +223,13 @@ impl KnownPools {
         of_pools.chain(self.latest.peer_faults())
     }
 
-    /// Returns the invalid peers of which this process knows no valid form, each with its error and
-    /// with whether it was invalid already when the process started.
-    pub(crate) fn unusable_peers(&self) -> impl Iterator<Item = (&str, &ParsePoolsError, bool)> {
-        let unusable = self.latest.peers().filter(|(name, _)| !self.peers.contains_key(*name));
-        unusable.filter_map(|(name, peer)| {
-            Some((name, peer.as_ref().err()?, self.peers_invalid_from_start.contains(name)))
-        })
+    /// Returns the names and errors of the peers that have been invalid since this process started.
+    pub(crate) fn peers_invalid_from_start(
+        &self,
+    ) -> impl Iterator<Item = (&str, &ParsePoolsError)> {
+        let invalid =
+            self.latest.peers().filter_map(|(name, peer)| Some((name, peer.as_ref().err()?)));
+        invalid.filter(|(_, error)| self.invalid_from_start.contains(error.key()))
     }
 
     /// Returns the BGP peers of all nodes, ordered by name.
@@ -292,8 +296,8 @@ impl KnownPools {
     }
 
     /// Returns why this process withholds an address of `service` that one with the last valid pools
-    /// would announce. A rollout must not replace those. Only the status counts, so that no tenant
-    /// can make a node unready.
+    /// would announce. A rollout must not replace those. An address that was never in the status
+    /// is no loss.
     pub(crate) fn lost_by_restart(
         &self,
         service: &Service,
@@ -302,7 +306,11 @@ impl KnownPools {
         let mut in_status = service.marked_vips().filter(|vip| service.has_in_status(*vip));
         let vip = in_status.find(|vip| self.is_withheld(service, *vip))?;
         match self.answer {
-            Answer::Found => Some(format!("correct {}", self.invalid_pool_of(vip)?)),
+            Answer::Found => {
+                let error = self.invalid_pool_of(vip)?;
+                self.invalid_from_start.contains(error.key()).then(|| format!("correct {error}"))
+            }
+            _ if self.has_read_a_version => None,
             // Many clusters have no ConfigMap, and a mark alone proves no pool.
             _ if service.pool_record().is_none() => None,
             Answer::Missing => Some(format!("restore the ConfigMap {config_map}")),

@@ -7,7 +7,7 @@ use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::NotAnnouncedReason;
 use crate::model::state::State;
 use crate::planner::StatusUpdate;
-use crate::planner::ownerless::{groups_without_candidate, is_on_this_segment};
+use crate::planner::ownerless::{groups_without_candidate, has_stopped};
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::service_status::{changed_conditions, empties_status};
 use crate::planner::state::PlannerState;
@@ -67,7 +67,7 @@ pub(super) fn add_removals(
             | NotAnnouncedReason::InterfaceInvalid(_) => true,
             // Another node may know the pool, and announce the Service on another segment.
             NotAnnouncedReason::PoolUnknown(_) | NotAnnouncedReason::PoolsUnreadable(_) => {
-                names_this_node(service) || names_stopped_node(service, resolver, state)
+                names_this_node(service) || names_stopped_node(service, state)
             }
             _ => is_empty,
         };
@@ -77,10 +77,8 @@ pub(super) fn add_removals(
     }
 }
 
-fn names_stopped_node(service: &Service, resolver: &InterfaceResolver<'_>, state: &State) -> bool {
-    let Some(name) = service.options.vip_host.clone().map(NodeName) else { return false };
-    !state.cluster.is_heard(&name)
-        && (state.cluster.is_unknown_node(&name) || is_on_this_segment(&name, resolver, state))
+fn names_stopped_node(service: &Service, state: &State) -> bool {
+    service.options.vip_host.clone().is_some_and(|name| has_stopped(&NodeName(name), state))
 }
 
 /// Returns the updates of Services that have another type now.

@@ -128,12 +128,25 @@ pub(super) fn groups_without_candidate<'a>(
         {
             continue;
         }
-        let is_absent = |node: &NodeName| has_no_process(node, eligible, resolver, state, config);
+        let is_absent = |node: &NodeName| {
+            if eligible.service.options.vip_host.as_ref() == Some(&node.0) {
+                return *node != config.node && has_stopped(node, state);
+            }
+            has_no_process(node, eligible, resolver, state, config)
+        };
         if has_no_candidate(eligible, is_absent, state, config) {
             groups.insert(&eligible.placement.group);
         }
     }
     groups
+}
+
+/// Returns whether the process on another node is known to have stopped. One that was never heard may
+/// run on another segment, and would write its name again each time that this node removes it.
+pub(super) fn has_stopped(name: &NodeName, state: &State) -> bool {
+    let cluster = &state.cluster;
+    !cluster.is_heard(name)
+        && (cluster.once_heard_nodes().contains_key(name) || cluster.is_unknown_node(name))
 }
 
 /// Returns what to say if a Service has no owner and needs an interface that all nodes may lack.
@@ -193,15 +206,7 @@ fn has_no_process(
             return false;
         }
     }
-    is_on_this_segment(name, resolver, state)
-}
-
-/// Returns whether the silence of the node `name` counts: hellos do not leave their segment.
-pub(super) fn is_on_this_segment(
-    name: &NodeName,
-    resolver: &InterfaceResolver<'_>,
-    state: &State,
-) -> bool {
+    // Hellos do not leave their segment, so silence counts only there.
     let Some(node) = state.cluster.node(name) else { return false };
     node.addresses.iter().any(|ip| resolver.is_on_link(*ip))
 }

@@ -2,7 +2,7 @@
 //! Services without an owner.
 
 use crate::model::config::Config;
-use crate::model::eligible_service::{EligibleService, GroupIdentity, Placement};
+use crate::model::eligible_service::{EligibleService, GroupIdentity};
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::NotAnnouncedReason;
 use crate::model::state::State;
@@ -193,7 +193,7 @@ fn owner_update(
 fn kept_status(eligible: &EligibleService<'_>, is_usable: impl Fn(Vip) -> bool) -> StatusUpdate {
     let service = eligible.service;
     let kept = eligible.vips().filter(|vip| service.has_in_status(*vip) && is_usable(*vip));
-    status_update_with_ingress(service, ingress_entries(kept, service), Some(&eligible.placement))
+    status_update_with_ingress(service, ingress_entries(kept, service), Some(eligible))
 }
 
 /// Returns the status with all addresses, and with what features add to it.
@@ -202,7 +202,7 @@ fn full_status(eligible: &EligibleService<'_>) -> StatusUpdate {
     ingress.extend(eligible.contribution.ingress.iter().cloned());
     StatusUpdate {
         annotations: eligible.contribution.annotations.clone(),
-        ..status_update_with_ingress(eligible.service, ingress, Some(&eligible.placement))
+        ..status_update_with_ingress(eligible.service, ingress, Some(eligible))
     }
 }
 
@@ -215,9 +215,9 @@ fn ingress_entries(vips: impl Iterator<Item = Vip>, service: &Service) -> Vec<In
 fn status_update_with_ingress(
     service: &Service,
     ingress: Vec<Ingress>,
-    placement: Option<&Placement>,
+    eligible: Option<&EligibleService<'_>>,
 ) -> StatusUpdate {
-    let placement = placement.filter(|_| !ingress.is_empty());
+    let placement = eligible.map(|eligible| &eligible.placement).filter(|_| !ingress.is_empty());
     let shared = placement.iter().flat_map(|placement| &placement.shared).copied();
     let shared = shared.filter(|vip| ingress.iter().any(|entry| entry.ip == vip.ip())).collect();
     let dns_group = placement.filter(|placement| placement.restricts_nodes).and_then(|placement| {
@@ -231,7 +231,7 @@ fn status_update_with_ingress(
             service,
             shared,
             dns_group,
-            pool_record(service, &ingress, placement),
+            pool_record(service, &ingress, eligible),
         ),
         ingress: ingress
             .iter()
@@ -241,23 +241,26 @@ fn status_update_with_ingress(
     }
 }
 
-/// Returns the record of the pool that belongs to the status `ingress`.
+/// Returns the record of the pool that belongs to the status `ingress`. An address that leaves the
+/// status for a while, as in a conflict, stays on record: outside its pool it could not return.
 fn pool_record(
     service: &Service,
     ingress: &[Ingress],
-    placement: Option<&Placement>,
+    eligible: Option<&EligibleService<'_>>,
 ) -> Option<PoolRecord> {
-    let entries = ingress.iter().filter(|entry| entry.is_vip);
-    let mut vips: Vec<Vip> = entries.flat_map(|entry| Vip::new(entry.ip)).collect();
-    if let Some(pool) = &placement?.announcement.pool {
-        return PoolRecord::new(&pool.name, vips);
+    if let Some(eligible) = eligible
+        && let Some(pool) = &eligible.announcement().pool
+    {
+        let is_in_status = |vip: Vip| ingress.iter().any(|entry| entry.ip == vip.ip());
+        let is_recorded = |vip: Vip| service.recorded_vips().any(|recorded| recorded == vip);
+        let vips = eligible.vips().filter(|vip| is_in_status(*vip) || is_recorded(*vip));
+        return PoolRecord::new(&pool.name, vips.collect());
     }
-    // The pool has lost its fields. The cloud provider needs the record to remove its mark.
+    // The Service is refused, or its pool has lost its fields. The cloud provider needs the record
+    // to remove its mark.
     let record = service.pool_record()?;
-    vips.retain(|vip| {
-        record.vips.contains(vip) && service.marked_vips().any(|marked| marked == *vip)
-    });
-    PoolRecord::new(&record.pool, vips)
+    let marked = service.marked_vips().filter(|vip| record.vips.contains(vip));
+    PoolRecord::new(&record.pool, marked.collect())
 }
 
 pub(super) fn changed_conditions(

@@ -37,6 +37,9 @@ pub(super) fn find(
             NotAnnouncedReason::PoolUnknown(_) => {
                 state.cluster.pools.lost_by_restart(service, &config.pools_config_map)
             }
+            NotAnnouncedReason::PoolsUnreadable(config_map) if !service.ingress.is_empty() => {
+                Some(format!("let kube-vip list and watch the ConfigMap {config_map}"))
+            }
             // The cloud provider has accepted the Service once. Other requests for what a
             // namespace may not have are no outage.
             NotAnnouncedReason::NotAllowed(_) if service.is_managed => None,

@@ -22,12 +22,22 @@ pub(super) async fn read(client: &Client, pools: &ObjectKey) -> Result<Installat
         list(beside_pools(ApiResource::erase::<StatefulSet>(&()))),
         list(beside_pools(ApiResource::erase::<Deployment>(&()))),
     );
-    let mut workloads = daemon_sets?;
+    let mut workloads = of_administrator(daemon_sets?, pools);
     // The announcers have the same `tenant_isolation`, unless somebody has forgotten them.
     workloads.extend(stateful_sets.unwrap_or_default());
     workloads.extend(deployments.unwrap_or_default());
     let announcer_nodes = list_announcer_nodes(client, &workloads).await;
     Ok(Installation { announcer_nodes, ..settings_of(&workloads) })
+}
+
+/// Returns the DaemonSets beside the ConfigMap `pools`, or all if there is none. Any tenant can create
+/// one that looks like kube-vip.
+fn of_administrator(mut daemon_sets: Vec<Workload>, pools: &ObjectKey) -> Vec<Workload> {
+    let is_beside_pools = |workload: &Workload| *workload.namespace == *pools.namespace;
+    if daemon_sets.iter().any(is_beside_pools) {
+        daemon_sets.retain(is_beside_pools);
+    }
+    daemon_sets
 }
 
 fn settings_of(workloads: &[Workload]) -> Installation {
@@ -157,6 +167,23 @@ fn text<'a>(object: &'a Value, field: &str) -> &'a str {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn daemon_set_of_another_namespace_counts_only_without_one_beside_the_pools() {
+        let counted = |namespaces: &[&str]| {
+            let workload = |namespace: &&str| Workload {
+                is_announcer: true,
+                namespace: (*namespace).to_owned(),
+                pod_labels: String::new(),
+                container: Value::Null,
+            };
+            let pools = ObjectKey::new("kube-system", "kubevip");
+            let workloads = of_administrator(namespaces.iter().map(workload).collect(), &pools);
+            Vec::from_iter(workloads.into_iter().map(|workload| workload.namespace))
+        };
+        assert_eq!(counted(&["tenant", "kube-system"]), ["kube-system"]);
+        assert_eq!(counted(&["kube-vip"]), ["kube-vip"]);
+    }
 
     /// Returns `tenant_isolation` and `bgp_enable` of a cluster with this container.
     fn settings(image: &str, args: &[&str], env: &[(&str, &str)]) -> (bool, Option<bool>) {

@@ -1,5 +1,6 @@
 why: >-
-  Running nodes keep the last valid pool. A rollout has to stop before it has replaced them all.
+  Running nodes keep the last valid pool. A rollout has to stop before it has replaced them all. A later
+  error leaves a process ready, or the next rollout would replace all nodes at once.
 steps:
   - given:
       - kind: Service
@@ -59,3 +60,8 @@ steps:
     plan:
       problems: []
       vips: {eth0: {default: [], "default@pool:dmz": [192.0.2.17]}}
+  - given:
+      - {pools: {pool-renamed: "{addresses: 192.0.2.16/28, nodes: []}"}}
+    plan:
+      problems: []
+      withheldVips: [192.0.2.17]

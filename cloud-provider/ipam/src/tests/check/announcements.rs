@@ -96,6 +96,15 @@ fn service_that_was_not_announced_before_does_not_fail_another_edit() {
 }
 
 #[test]
+fn address_that_goes_to_a_pool_that_nobody_announces_is_an_error() {
+    let web = [recorded("192.0.2.1")];
+    let silent = "{addresses: 192.0.2.1, announce: none}";
+    let expected = [(Rule::NotAnnounced, "announce: none")];
+    assert_findings(cluster(&web, &[LAN]), &[SHRUNK, ("pool-cni", silent)], &expected);
+    assert_findings(cluster(&web, &[LAN]), &[("pool-lan", silent)], &[]);
+}
+
+#[test]
 fn address_that_goes_to_another_pool_is_a_warning() {
     let web = [recorded("192.0.2.1")];
     for (other, words) in [
