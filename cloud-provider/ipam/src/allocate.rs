@@ -105,8 +105,12 @@ pub(crate) fn allocate(
     fixed: &[AddressRequest],
 ) -> Result<Allocation, RefusalWithShortage> {
     let service = &record.service;
-    let candidates =
+    let mut candidates =
         candidate_pools(pools, &ipam.automatic_pools, service, requested_vips(fixed).next())?;
+    // A leased address is in no pool, and nodes would not announce it beside one of such a pool.
+    if fixed.iter().any(|address| address.vip().is_none()) {
+        candidates.retain(|pool| pool.announcement.is_none());
+    }
     let joinable = ipam.joinable_addresses(record);
     let requester = Requester { service, held: &record.held, joinable: &joinable };
     let mut groups: BTreeMap<PoolGroup, Vec<&Pool>> = BTreeMap::new();

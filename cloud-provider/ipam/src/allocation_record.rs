@@ -83,7 +83,8 @@ impl AllocationRecord {
             record.is_from_pool = true;
             record.omitted_family = None;
             record.sharing_key = None;
-            record.labels = labels_hash(service);
+            // The labels that the pool was chosen for are unknown, so any that select an earlier one count.
+            record.labels = None;
         }
         Some(record)
     }
@@ -156,7 +157,13 @@ pub(crate) fn has_edited_annotation(service: &Service) -> bool {
 pub(crate) fn accepted_vips(service: &Service) -> Vec<Vip> {
     let mut addresses = service.requested_addresses().unwrap_or_default();
     if let Some(record) = AllocationRecord::current(service).or(AllocationRecord::stored(service)) {
-        addresses.retain(|address| record.addresses.contains(address));
+        // After a rollback, 0.4.0 accepts an edit by copying it to the spec, and leaves the record.
+        let spec = service
+            .load_balancer_ip
+            .as_deref()
+            .filter(|_| service.options.by_provider.load_balancer_ip);
+        let copied = parse_address_list(spec.unwrap_or_default()).unwrap_or_default();
+        addresses.retain(|address| record.addresses.contains(address) || copied.contains(address));
     } else if has_edited_annotation(service) {
         addresses.clear();
     }

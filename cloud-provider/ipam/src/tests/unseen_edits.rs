@@ -239,6 +239,37 @@ fn edit_that_0_4_0_has_completed_stays_and_the_next_one_counts() {
 }
 
 #[test]
+fn address_that_0_4_0_has_accepted_stays_when_its_pool_no_longer_admits_the_service() {
+    let mut fixture = served(TIERS, &[web()]);
+    fixture.edit(&key("web"), |service| {
+        service.loadbalancer_ips = text("10.1.0.1");
+        service.load_balancer_ip = text("10.1.0.1");
+    });
+    // It wrote the spec after an edit of the annotation, and left the record at the first address.
+    fixture.edit(&key("web"), |service| service.options.by_provider.load_balancer_ip = true);
+    fixture.restart(TIERS);
+    assert_eq!(reason(&fixture.settle(), &key("web")), None);
+}
+
+#[test]
+fn edited_labels_of_a_service_of_0_4_0_are_reported() {
+    let mut fixture = served_by_0_4_0(TIERS, &[with_label(web(), "tier", "inner")]);
+    assert_eq!(fixture.plan(), Plan::default());
+    fixture.edit(&key("web"), |service| service.options.labels = Labels::new([("tier", "public")]));
+    let plan = settle_both(&mut fixture, TIERS);
+    assert!(plan.unmet_requests[&key("web")].contains("pool \"public\""));
+}
+
+#[test]
+fn leased_address_gets_no_second_family_from_a_pool_with_its_own_announcement() {
+    const LEASED: (&str, &str) = ("cidr-global", "0.0.0.0/32");
+    const ROUTED: (&str, &str) = ("pool-six", "{addresses: '2001:db8::/120', announce: bgp}");
+    let mut fixture = served(&[LEASED], &[prefers_both()]);
+    settle_both(&mut fixture, &[LEASED, ROUTED]);
+    assert_eq!(fixture.addresses(&key("web")), "0.0.0.0");
+}
+
+#[test]
 fn record_that_0_4_0_left_on_another_type_is_removed() {
     let mut left = Service { kind: ServiceType::Other, ..web() };
     left.options.allocation_record = Some("addresses=10.0.0.1".into());
