@@ -90,7 +90,9 @@ impl IpamState {
 
     /// Returns whether the Service itself shows that `vip` is or was in a pool.
     fn was_in_pool(&self, service: &Service, vip: Vip, pools: &Pools) -> bool {
-        if pools.named_covering(vip).is_some() || service.marked_vips().any(|it| it == vip) {
+        // Tenants can write the mark, but not the status.
+        let was_announced = service.has_in_status(vip) && service.marked_vips().any(|it| it == vip);
+        if pools.named_covering(vip).is_some() || was_announced {
             return true;
         }
         let Some(current) = AllocationRecord::current(service) else { return false };
