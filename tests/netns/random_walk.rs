@@ -1,13 +1,13 @@
 //! A random walk of edits and faults through a cluster of real processes, for `make soak PART=walk`.
 //!
-//! The walk is made of rounds. After each round all faults end, and all promises have to hold. At the
-//! end the cluster has to be silent, and in the same state as a fresh one with the same objects.
+//! The walk is made of rounds. After each round all faults end, and all promises have to hold. At
+//! the end the cluster has to be silent, and in the same state as a fresh one with the same objects.
 //!
 //! ```text
 //!   network, cluster   hosts and processes        choices, steps   what happens to them
 //!   config, objects    what users have written    snapshot         what can be seen from outside
 //!   promises           what holds after a round   history          what may change in a round
-//!   steady             Services without edits     single_edit      moves and connections after one edit
+//!   steady             Services without edits     single_edit      what one edit may change
 //!   silence            writes and logs at rest    comparison       the state beside a fresh cluster
 //! ```
 
@@ -52,9 +52,8 @@ const STEPS_PER_ROUND: usize = 12;
 const SINGLE_EDITS_PER_ROUND: usize = 5;
 /// Milliseconds between two steps. Most come before the programs have finished with the last one.
 const PAUSES: [u64; 8] = [0, 0, 0, 100, 200, 400, 800, 1_500];
-/// Default of the longest wait for the promises. It covers a restart (30 s) and the backoff of a
-/// watch after it.
-const SETTLE_SECONDS: u64 = 90;
+/// Default of the longest wait for the promises. A replaced Service may keep an address for 90 s.
+const SETTLE_SECONDS: u64 = 120;
 /// Longest wait for the state of rest. Some records of former owners expire only after 90 seconds.
 const REST_TIMEOUT: Duration = Duration::from_secs(150);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -183,8 +182,8 @@ impl Walk {
         Ok(())
     }
 
-    /// Replaces one process of the last release after the other, between edits. That release is held
-    /// to no promise but that the steady Services answer.
+    /// Replaces one process of the last release after the other, between edits. That release is
+    /// held to no promise but that the steady Services answer.
     async fn upgrade(&mut self) -> Result<()> {
         self.say(&format!("upgrade from {}", released::LAST));
         let is_steady = |key: &String| key.contains("steady");
@@ -312,19 +311,26 @@ impl Walk {
 
     async fn compare_with_fresh_cluster(&mut self) -> Result<()> {
         self.say("comparison with a fresh cluster");
-        while let Some(service) = comparison::service_with_a_past(&self.settled) {
-            self.apply(Step::Delete(service.name.clone())).await?;
+        loop {
+            let names = comparison::services_with_a_past(&self.settled);
+            if names.is_empty() {
+                break;
+            }
+            for name in names {
+                self.apply(Step::Delete(name)).await?;
+            }
             self.settle().await?;
         }
-        self.await_silence().await?;
         let options = Options { version: Version::Today, ..self.cluster.options };
-        let mut fresh = Cluster::start(options).await?;
+        let (mut fresh, ()) = tokio::try_join!(Cluster::start(options), self.await_silence())?;
         for (name, node) in self.cluster.objects.nodes.clone() {
             Step::Node(name, node).apply(&mut fresh).await?;
         }
         let empty = comparison::state(&fresh).await?;
         comparison::copy_objects(&self.settled, &mut fresh).await?;
-        self.await_state(async || comparison::state(&fresh).await).await?;
+        // The next comparison shows that these entries go.
+        let may_be_left = comparison::is_about_forwarding;
+        self.await_state(async || comparison::state(&fresh).await, may_be_left).await?;
         fresh.save_logs(&self.log_folder().join("fresh"))?;
         drop(fresh);
 
@@ -335,7 +341,7 @@ impl Walk {
         self.cluster.objects.config = Config::default();
         self.apply(Step::RestoreConfigMap).await?;
         self.settle().await?;
-        self.await_state(async || Ok(empty.clone())).await
+        self.await_state(async || Ok(empty.clone()), |_| false).await
     }
 
     async fn await_silence(&mut self) -> Result<()> {
@@ -350,13 +356,20 @@ impl Walk {
         }
     }
 
-    async fn await_state(&mut self, expected: impl AsyncFn() -> Result<State>) -> Result<()> {
+    /// Waits until the cluster is in the `expected` state, but for further lines that `may_be_left`.
+    async fn await_state(
+        &mut self,
+        expected: impl AsyncFn() -> Result<State>,
+        may_be_left: fn(&str) -> bool,
+    ) -> Result<()> {
         let start = Instant::now();
         let mut last = Violations::new();
         loop {
             let is_late = start.elapsed() > REST_TIMEOUT;
-            let walked = comparison::state(&self.cluster).await?;
-            let found = comparison::differences(&walked, &expected().await?);
+            let expected = expected().await?;
+            let mut walked = comparison::state(&self.cluster).await?;
+            walked.retain(|line| expected.contains(line) || !may_be_left(line));
+            let found = comparison::differences(&walked, &expected);
             if found.is_empty() || is_late {
                 let (facts, seconds) = (walked.len(), start.elapsed().as_secs());
                 self.say(&format!(
@@ -419,7 +432,8 @@ async fn edits_and_faults_break_no_promise() -> Result<()> {
     };
     let end = if result.is_ok() { "" } else { "; stopped by an error" };
     println!(
-        "seed {seed}: {steps} steps, {faults} faults, {checks} checks, {} violations, {} s{beside}{end}",
+        "seed {seed}: {steps} steps, {faults} faults, {checks} checks, {} violations, \
+         {} s{beside}{end}",
         violations.len(),
         start.elapsed().as_secs()
     );

@@ -1,5 +1,5 @@
-//! Chooses edits and faults at random. A seed always gives the same ones, because they depend only on
-//! what was written before.
+//! Chooses edits and faults at random. A seed always gives the same ones, because they depend only
+//! on what was written before.
 
 use super::cluster::{Process, Version};
 use super::config::{GLOBAL_KEY, Mode, Peer, Pool, Selectors, expand};

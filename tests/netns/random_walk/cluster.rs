@@ -69,7 +69,7 @@ pub(super) struct Cluster {
     /// What the processes have said that have since been replaced.
     earlier_lines: BTreeMap<Process, Vec<String>>,
     _servers: JoinSet<Result<()>>,
-    /// While a fault lasts, no fault waits for the nodes to settle. Those of a walk come at any time.
+    /// While a fault lasts, no other waits for the nodes to settle. A walk does not want to wait.
     _never_settled: LastingFault,
     pub(super) segment: BareSegment,
 }

@@ -63,18 +63,24 @@ pub(super) fn differences(walked: &State, fresh: &State) -> Violations {
     all.map(|(line, text)| (format!("state [{line}]"), text.to_owned())).collect()
 }
 
-/// Returns a Service whose state depends on the past by the manual: it keeps what it would not get
-/// now, or competes with another for an address or for the egress of a pod.
-pub(super) fn service_with_a_past(snapshot: &Snapshot) -> Option<&SeenService> {
+/// Returns whether `line` is about the tables that keep connections. A former owner has entries
+/// there for 90 seconds after its last connection.
+pub(super) fn is_about_forwarding(line: &str) -> bool {
+    line.contains("kube-vip.forward")
+}
+
+/// Returns the Services whose state depends on the past by the manual: they keep what they would
+/// not get now, or compete with another for an address or for the egress of a pod.
+pub(super) fn services_with_a_past(snapshot: &Snapshot) -> Vec<String> {
     let objects = &snapshot.objects;
-    snapshot.services.iter().find(|service| {
+    let has_past = |service: &&SeenService| {
         let manifest = &service.manifest;
         let is_kept = |address: &_| match objects.config.pool_of(*address) {
             Some(pool) => !objects.admits(pool, manifest),
             None => service.addresses_in(ANNOUNCED_BY_POOL).contains(address),
         };
         let competes = |other: &SeenService| {
-            other.name != service.name
+            other.name < service.name
                 && other.manifest.has_egress()
                 && other.manifest.app == manifest.app
         };
@@ -84,7 +90,8 @@ pub(super) fn service_with_a_past(snapshot: &Snapshot) -> Option<&SeenService> {
             || pools.len() > 1
             || service.addresses.iter().any(is_kept)
             || (manifest.has_egress() && snapshot.services.iter().any(competes))
-    })
+    };
+    snapshot.services.iter().filter(has_past).map(|service| service.name.clone()).collect()
 }
 
 /// Gives `fresh` the objects of `walked`. Of what the programs have written, it copies only which
@@ -182,8 +189,8 @@ fn describe_service(service: &SeenService) -> Vec<String> {
     ];
     for (key, value) in object.annotations() {
         match key.as_str() {
-            // A Service from the last release gets it only with its next edit.
-            ALLOCATION => {}
+            // They record how the addresses were chosen, and are written only then.
+            ALLOCATION | ALLOCATED_FROM => {}
             // It is emptied, not removed.
             EGRESS_PORTS if value == "{}" => {}
             VIP_HOST | EGRESS_PORTS | ACTIVE_ENDPOINT | ACTIVE_ENDPOINT_IPV6 => {
