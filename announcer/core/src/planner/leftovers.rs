@@ -73,6 +73,9 @@ pub(super) fn add_removals(
         };
         if is_unannounced {
             remove(service, !is_empty && !service.ingress.is_empty(), false);
+        } else if matches!(reason, NotAnnouncedReason::PoolUnknown(_)) {
+            // Its name shows whether such a node announces it. Egress can be turned off either way.
+            remove(service, true, service.options.vip_host.is_some());
         }
     }
 }
