@@ -256,7 +256,10 @@ fn wrong_annotation(snapshot: &Snapshot, service: &SeenService) -> Option<String
     let marked = service.addresses_in(ANNOUNCED_BY_POOL);
     let has_wrong_mark = |ip: &IpAddr| {
         let needs_mark = snapshot.announcing_pool(*ip).is_some();
-        snapshot.deciding_pool(*ip).is_some() && marked.contains(ip) != needs_mark
+        let pool = snapshot.deciding_pool(*ip);
+        // A pool keeps an address only for the Services that have it.
+        let is_kept_for_others = pool != config.pool_of(*ip) && !service.status.contains(ip);
+        pool.is_some() && !is_kept_for_others && marked.contains(ip) != needs_mark
     };
     let is_outdated = |ip: &IpAddr| !uses(service, *ip);
     if service.addresses.iter().any(has_wrong_mark) || marked.iter().any(is_outdated) {
