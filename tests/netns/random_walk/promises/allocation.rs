@@ -89,7 +89,10 @@ pub(in crate::random_walk) fn unmet_request(
         let has_all = asked.iter().all(|address| service.addresses.contains(address));
         if !has_all || snapshot.is_refused(service) {
             let is_possible = asked.iter().all(|address| is_available(snapshot, service, *address));
-            return unmet(format!("{fixed:?}"), is_possible && !has_all);
+            // This field replaces one address of the annotation, so a conflict of the other stays.
+            let is_overruled = matches!(fixed, FixedAddress::Spec(_))
+                && (snapshot.is_refused(service) || is_told_that_fields_differ(service));
+            return unmet(format!("{fixed:?}"), is_possible && !has_all && !is_overruled);
         }
     }
     let Some(first) = service.addresses.first() else {
@@ -122,6 +125,12 @@ pub(in crate::random_walk) fn unmet_request(
         return Some(Unmet { request, is_possible: false, may_move: false });
     }
     None
+}
+
+/// If both address fields were edited before a provider saw either, the annotation counts.
+fn is_told_that_fields_differ(service: &SeenService) -> bool {
+    let differs = service.address_in_spec().is_some_and(|ip| !service.addresses.contains(&ip));
+    differs && service.manifest.fixed.is_some() && service.warnings.contains("RequestNotMet")
 }
 
 fn unmet_families(snapshot: &Snapshot, service: &SeenService, home: Option<&str>) -> Option<Unmet> {
@@ -266,7 +275,8 @@ fn wrong_annotation(snapshot: &Snapshot, service: &SeenService) -> Option<String
         return Some(format!("{ANNOUNCED_BY_POOL} has {marked:?}"));
     }
     // An address in this field stays reserved.
-    let is_asked = matches!(service.manifest.fixed, Some(FixedAddress::Spec(_)));
+    let is_asked = matches!(service.manifest.fixed, Some(FixedAddress::Spec(_)))
+        || is_told_that_fields_differ(service);
     let reserved = service.address_in_spec().filter(|ip| !service.addresses.contains(ip))?;
     (snapshot.is_served(service) && !is_asked).then(|| format!("spec.loadBalancerIP is {reserved}"))
 }
