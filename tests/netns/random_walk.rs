@@ -328,9 +328,10 @@ impl Walk {
         }
         let empty = comparison::state(&fresh).await?;
         comparison::copy_objects(&self.settled, &mut fresh).await?;
-        // The next comparison shows that these entries go.
-        let may_be_left = comparison::is_about_forwarding;
-        self.await_state(async || comparison::state(&fresh).await, may_be_left).await?;
+        // On a busy machine the fresh cluster has former owners, too. The next comparison shows that
+        // these entries go.
+        let is_ignored = comparison::is_about_forwarding;
+        self.await_state(async || comparison::state(&fresh).await, is_ignored).await?;
         fresh.save_logs(&self.log_folder().join("fresh"))?;
         drop(fresh);
 
@@ -356,19 +357,20 @@ impl Walk {
         }
     }
 
-    /// Waits until the cluster is in the `expected` state, but for further lines that `may_be_left`.
+    /// Waits until the cluster is in the `expected` state, but for each line that `is_ignored`.
     async fn await_state(
         &mut self,
         expected: impl AsyncFn() -> Result<State>,
-        may_be_left: fn(&str) -> bool,
+        is_ignored: fn(&str) -> bool,
     ) -> Result<()> {
         let start = Instant::now();
         let mut last = Violations::new();
         loop {
             let is_late = start.elapsed() > REST_TIMEOUT;
-            let expected = expected().await?;
+            let mut expected = expected().await?;
             let mut walked = comparison::state(&self.cluster).await?;
-            walked.retain(|line| expected.contains(line) || !may_be_left(line));
+            expected.retain(|line| !is_ignored(line));
+            walked.retain(|line| !is_ignored(line));
             let found = comparison::differences(&walked, &expected);
             if found.is_empty() || is_late {
                 let (facts, seconds) = (walked.len(), start.elapsed().as_secs());
