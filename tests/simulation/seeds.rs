@@ -28,7 +28,7 @@ const NAMED_POOLS: allocation::Circumstances =
 const OTHER_PROGRAMS: allocation::Circumstances =
     allocation::Circumstances { has_other_programs: true, ..allocation::Circumstances::USUAL };
 
-const SIMULATIONS: [(&str, Simulation); 16] = [
+const SIMULATIONS: [(&str, Simulation); 17] = [
     ("election", |seed| election::run(seed).map(drop)),
     ("segment", |seed| segment::run(seed, segment::Circumstances::USUAL).map(drop)),
     ("restarts", |seed| segment::run(seed, segment::Circumstances::RESTARTS).map(drop)),
