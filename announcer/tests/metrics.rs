@@ -28,6 +28,8 @@ use announcer_core::model::bgp_peer::{
     NextHops, PeerConfig, PeerName, PeerOptions, RouterId, UpdateSource,
 };
 use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::pools::KnownPools;
+use announcer_core::model::state::State;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use shared::events::EventMetrics;
@@ -63,7 +65,9 @@ fn documentation_has_every_metric() {
     let registry = daemon.registry();
     let links = LinkMonitorMetrics::register(registry);
     let _ = ApiRequestMetrics::register(registry);
-    let _ = ControllerMetrics::register(registry);
+    let mut state = State::default();
+    state.cluster.pools = KnownPools::from_data(&[("pool-lan".to_owned(), String::new())].into());
+    ControllerMetrics::register(registry).update(&state);
     let addresses = AddressMetrics::register(registry);
     let vips = VipMetrics::register(registry, links);
     let _ = ForwardingMetrics::register(registry);
