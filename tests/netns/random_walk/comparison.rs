@@ -50,7 +50,12 @@ pub(super) async fn state(cluster: &Cluster) -> Result<State> {
     }
     let snapshot = Snapshot::take(cluster).await?;
     for (router, address) in snapshot.next_hops.keys() {
-        state.insert(format!("{router:?} has a route to {address}"));
+        // Only the routers that the owner peers with get such a route. The promises check that.
+        let has_owner =
+            |it: &SeenService| it.status.contains(address) && it.annotation(VIP_HOST).is_some();
+        if !snapshot.services.iter().any(has_owner) {
+            state.insert(format!("{router:?} has a route to {address}"));
+        }
     }
     state.extend(snapshot.services.iter().flat_map(describe_service));
     Ok(state)

@@ -223,7 +223,12 @@ fn wrong_status(snapshot: &Snapshot, service: &SeenService) -> Option<String> {
     if let Some(rival) = rivals.iter().find(|rival| shares_status(rival)) {
         return Some(format!("{} has the same address and port", rival.name));
     }
-    if (snapshot.is_served(service) || service.addresses.is_empty()) && !service.has_right_status()
+    // A replaced Service takes the addresses in its status back when their pool is restored.
+    let has_no_pool = |address: &IpAddr| snapshot.objects.config.pool_of(*address).is_none();
+    let awaits_pool = service.addresses.is_empty() && service.status.iter().any(has_no_pool);
+    if (snapshot.is_served(service) || service.addresses.is_empty())
+        && !awaits_pool
+        && !service.has_right_status()
     {
         return Some("the status differs from the annotation".to_owned());
     }
