@@ -198,6 +198,8 @@ fn describe_service(service: &SeenService) -> Vec<String> {
             ALLOCATION | ALLOCATED_FROM => {}
             // It is emptied, not removed.
             EGRESS_PORTS if value == "{}" => {}
+            // Only an owner empties it, so it outlasts the last pod.
+            EGRESS_PORTS if service.annotation(VIP_HOST).is_none() => {}
             VIP_HOST | EGRESS_PORTS | ACTIVE_ENDPOINT | ACTIVE_ENDPOINT_IPV6 => {
                 facts.push(key.clone())
             }

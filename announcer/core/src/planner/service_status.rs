@@ -13,7 +13,7 @@ use crate::planner::unannounced::ProbeRule;
 use crate::planner::{StatusUpdate, VipHost, leftovers, ownerless, vips_of_nodes};
 use std::collections::BTreeMap;
 use types::address::Vip;
-use types::kubernetes::{Ingress, Service, ServiceKey};
+use types::kubernetes::{Ingress, NodeName, Service, ServiceKey};
 use types::status_conditions::{PoolRecord, StatusConditions};
 
 /// Returns the status updates that this node has to write, and the probes that others wait for.
@@ -159,7 +159,14 @@ fn vip_host_update_if_owner(
     let (service, (interface, id)) = (eligible.service, eligible.group.as_ref()?);
     let epoch = state.ownership.owned_group(interface, *id)?.epoch;
     let is_recorded = service.options.vip_host.as_ref() == Some(&config.node.0);
-    let is_needed = !is_recorded && state.cluster.written_host_epoch(&service.key) != Some(epoch);
+    let is_written = state.cluster.written_host_epoch(&service.key) == Some(epoch);
+    // A former owner that was cut off may have written last. Nodes that hear each other do not both
+    // keep an address, so it will not write again.
+    let named = service.options.vip_host.clone().map(NodeName);
+    let names_former_owner = named.is_some_and(|node| state.cluster.is_heard_on(&node, interface))
+        && eligible.announcement().layer2
+        && eligible.vips().all(|vip| state.ownership.is_announced(interface, vip));
+    let is_needed = !is_recorded && (!is_written || names_former_owner);
     Some(is_needed.then(|| VipHost { node: config.node.clone(), epoch }))
 }
 

@@ -376,16 +376,21 @@ impl Cluster {
                 .flat_map(|entry| Vip::new(entry.ip))
                 .any(|vip| pools.of(vip).is_some())
         };
+        // Whether the name on a Service is replaced or removed depends on whether that node is heard.
+        let names_changed_node = |service: &Service| {
+            let named = service.options.vip_host.clone().map(NodeName);
+            named.is_some_and(|node| self.heard_nodes.get(&node) != nodes.get(&node))
+        };
         let needs_node = |service: &Service| {
             service.traffic_policy == TrafficPolicy::Local
+                || names_changed_node(service)
                 || service.interface.is_some()
                 || is_in_pool(service)
                 || service.wants_egress()
         };
         let affected = self.services.iter().filter(|(_, service)| needs_node(service));
-        Affected::by_replacing(&mut self.heard_nodes, nodes, |_, _| {
-            Affected::services(affected.map(|(key, _)| key.clone()))
-        })
+        let affected = Affected::services(affected.map(|(key, _)| key.clone()));
+        Affected::by_replacing(&mut self.heard_nodes, nodes, |_, _| affected)
     }
 
     fn update_service(&mut self, service: Service) -> Affected {

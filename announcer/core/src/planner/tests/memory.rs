@@ -86,6 +86,23 @@ fn vip_host_is_written_once_per_epoch_and_address_if_wrong() {
 }
 
 #[test]
+fn name_of_a_former_owner_is_replaced_once_that_node_is_heard_again() {
+    let mut planner = Planner::new(config());
+    plan_after(&mut planner, 0, start());
+    let mut web = service("web", "192.0.2.1");
+    web.options.vip_host = Some("n2".to_owned());
+    let mut events = Vec::from(owned(&web, 7));
+    events.push(Event::Cluster(ClusterEvent::VipHostWritten(web.key.clone(), Epoch(7))));
+    let plan = plan_after(&mut planner, 1, events);
+    assert_eq!(plan.status_updates[&web.key].vip_host, None, "it may be on another segment");
+    let n2 = types::kubernetes::NodeName("n2".to_owned());
+    let heard = [(n2, [InterfaceName("eth0".to_owned())].into())].into();
+    let event = Event::Cluster(ClusterEvent::HeardNodesChanged(heard));
+    let plan = plan_after(&mut planner, 2, vec![event]);
+    assert!(plan.status_updates[&web.key].vip_host.is_some());
+}
+
+#[test]
 fn bgp_identifier_stays_when_its_address_goes() {
     let mut planner = Planner::new(config_for_all_nodes());
     let address = HostAddress {
