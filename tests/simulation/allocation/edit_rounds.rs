@@ -372,8 +372,8 @@ fn sharing_key(service: &Service) -> Option<&String> {
 }
 
 fn is_announced(service: &Service) -> bool {
-    let vips = annotated(service);
-    !vips.is_empty() && vips.iter().all(|vip| service.has_in_status(*vip))
+    // An address in `spec.loadBalancerIP` is reserved for the Service, too.
+    !annotated(service).is_empty() && shown(service).iter().all(|vip| service.has_in_status(*vip))
 }
 
 fn was_chosen_for_a_key(service: &Service) -> bool {
