@@ -74,10 +74,11 @@ impl IpamState {
         addresses: &[AddressRequest],
     ) -> Option<String> {
         let service = &record.service;
-        if record.request_before_replacement.is_some() {
-            return record.former_request().filter(|_| record.has_edited_request());
+        if record.request_before_replacement.is_some() && record.has_edited_request() {
+            return record.former_request();
         }
-        // A provider that has not seen the replacement finds an address of another pool in the status.
+        // Whether or not this provider has seen the replacement, it finds an address of another pool in
+        // the status.
         let requested = self.pools.as_ref()?.named(pool_request(service)?.name);
         let is_elsewhere = |vip| !matches!(requested, Some(Ok(pool)) if pool.covers(vip));
         if requested_vips(addresses).any(|vip| service.has_in_status(vip) && is_elsewhere(vip)) {
