@@ -8,7 +8,7 @@ use crate::k8s::node_labels::run_node_labeler;
 use crate::k8s::node_name::correct_node_name;
 use crate::k8s::nodes::{NodeNeeds, NodeScope};
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
-use crate::k8s::watch::cluster_watches;
+use crate::k8s::watch::{WatchOutputs, cluster_watches};
 use crate::net::link_monitor::list_vips;
 use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::state::Event;
@@ -58,7 +58,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         nodes,
         unwatched,
         cluster_id,
-        &context.events_tx,
+        WatchOutputs { events_tx: context.events_tx.clone(), view: context.view.clone() },
     ) {
         daemon.spawn(name, watch);
     }

@@ -5,6 +5,7 @@ use crate::config::{DaemonConfig, LoadedFiles};
 use crate::daemon::Daemon;
 use crate::heartbeat::Heartbeat;
 use crate::k8s::cluster_id::ClusterIdState;
+use crate::k8s::view::ViewState;
 use announcer_core::balancer::Frontend;
 use announcer_core::election::ElectionEvent;
 use announcer_core::model::arp_budget::ArpBudget;
@@ -99,6 +100,8 @@ pub(crate) struct Context {
     pub(crate) refusing: watch::Sender<BTreeSet<Frontend>>,
     /// From the watch of Services: the identity of the cluster.
     pub(crate) cluster_id: watch::Sender<ClusterIdState>,
+    /// From the watches and the check of the API: how current Services and EndpointSlices are.
+    pub(crate) view: ViewState,
 }
 
 /// Channels between direct server return and the rings that keep connections, which the hello thread runs.
@@ -174,6 +177,7 @@ impl Context {
             answers: watch::Sender::default(),
             refusing: watch::Sender::default(),
             cluster_id: watch::Sender::default(),
+            view: ViewState::default(),
         };
         (context, Queues { events_rx, election_events_rx, report_requests_rx })
     }

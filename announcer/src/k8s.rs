@@ -9,4 +9,5 @@ mod pools;
 pub mod provider_id;
 pub mod service_status;
 pub mod unwatched_addresses;
+pub mod view;
 pub mod watch;

@@ -1,12 +1,15 @@
 //! Runs the avoidance of lost nodes ([`announcer_core::lost_nodes`]).
 //!
 //! ```text
-//!   Nodes, hellos, kube-proxy's mark --> pings --lost nodes--> planner --rules--> nftables, conntrack, reports
+//!   Nodes, hellos, kube-proxy's mark --> pings --suspect nodes--> planner --their Services--> avoider --> nftables, conntrack, reports
+//!                                                                         Pods, handshakes, kube-proxy's view --^
 //! ```
 
+mod avoider;
 mod kube_proxy;
 pub mod metrics;
 mod pings;
+mod pods;
 mod reporter;
 mod socket;
 pub(crate) mod status;
@@ -14,29 +17,32 @@ mod tables;
 
 use crate::context::Context;
 use crate::daemon::Daemon;
-use crate::lost_nodes::kube_proxy::MarkReceiver;
+use crate::lost_nodes::avoider::Avoider;
+use crate::lost_nodes::kube_proxy::ViewComparison;
 use crate::lost_nodes::metrics::LostNodeMetrics;
 use crate::lost_nodes::pings::Pinger;
+use crate::lost_nodes::pods::{KnownPods, PodWatch};
 use crate::lost_nodes::reporter::Reporter;
-use crate::lost_nodes::tables::Tables;
-use announcer_core::lost_nodes::avoidance::Avoidance;
 use announcer_core::lost_nodes::detector::Reachability;
 use announcer_core::lost_nodes::planning::{LostNodesPlan, ping_targets};
 use announcer_core::lost_nodes::report::OffReason;
 use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::state::Event;
-use shared::clock::{Clock, sleep_until};
 use shared::tasks::send_if_changed;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let metrics = LostNodeMetrics::register(daemon.registry());
     let config = context.config.planner.clone();
-    if context.cluster.is_none() || !config.services {
-        return;
-    }
-    let clock = context.clock;
+    let Some(cluster) = context.cluster.as_ref().filter(|_| config.services) else { return };
+    let namespace = context.config.services_namespace.clone();
+    let has_controllers = !config.ingress_controllers.is_empty();
+    let plan_rx = daemon.watch_plan_part(|plan, state| {
+        if state.common.shutting_down {
+            return LostNodesPlan::default();
+        }
+        plan.lost_nodes.clone()
+    });
     let (mark_tx, mark_rx) = watch::channel(Err(OffReason::NoProxy));
     if config.avoid_lost_nodes {
         daemon.spawn("kube-proxy mode", kube_proxy::watch_mark(mark_tx));
@@ -47,67 +53,54 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     });
     let (reachability_tx, reachability_rx) = watch::channel(Reachability::default());
     let (off_tx, off_rx) = watch::channel(None);
+    let (flows_waiting_tx, flows_waiting_rx) = watch::channel(false);
     let pinger = Pinger {
-        clock,
+        clock: context.clock,
         targets_rx,
         mark_rx: mark_rx.clone(),
         heard_rx: context.heard.subscribe(),
+        flows_waiting_rx,
         reachability_tx,
         off_tx,
     };
     daemon.spawn("node pings", pinger.run());
     daemon.spawn("lost node reports", context.report_changes(reachability_rx.clone(), to_event));
 
+    let (pods_tx, pods_rx) = watch::channel(KnownPods::default());
+    if has_controllers {
+        let pods =
+            PodWatch { client: cluster.client.clone(), namespace: namespace.clone(), pods_tx };
+        daemon.spawn("Pod watch", pods.run(plan_rx.clone(), off_rx.clone()));
+    }
     let reporter = Reporter::new(context.recorder.clone(), metrics);
     let applied_rx = reporter.subscribe();
+    let avoider = Avoider {
+        clock: context.clock,
+        plan_rx: plan_rx.clone(),
+        mark_rx,
+        reachability_rx: reachability_rx.clone(),
+        pods_rx: pods_rx.clone(),
+        view: context.view.clone(),
+        comparison: ViewComparison::new(
+            context.view.clone(),
+            cluster.client.clone(),
+            namespace.is_some(),
+        ),
+        flows_waiting_tx,
+        reporter,
+    };
+    daemon.spawn_fallible("lost nodes", avoider.run(context.config.hello.sender.instance.clone()));
     daemon.add_status_part(move |whole| {
         let off = *off_rx.borrow();
-        whole.lost_nodes =
-            Some(status::collect(off, &reachability_rx.borrow(), &applied_rx.borrow()));
-    });
-    let plan_rx = daemon.watch_plan_part(|plan, state| {
-        if state.common.shutting_down {
-            return LostNodesPlan::default();
+        let mut status = status::collect(off, &reachability_rx.borrow(), &applied_rx.borrow());
+        if has_controllers {
+            status.redirects = Some(status::redirects(&plan_rx.borrow(), &pods_rx.borrow()));
         }
-        plan.lost_nodes.clone()
+        whole.lost_nodes = Some(status);
     });
-    let instance = context.config.hello.sender.instance.clone();
-    daemon.spawn_fallible("lost nodes", apply_plans(clock, instance, plan_rx, mark_rx, reporter));
 }
 
 fn to_event(reachability: &Reachability) -> Event {
-    Event::Cluster(ClusterEvent::LostNodesChanged(reachability.lost.clone()))
-}
-
-/// Gives the kernel the rules of each plan. That may wait for seconds, so it is done on another thread.
-async fn apply_plans(
-    clock: Clock,
-    instance: String,
-    mut plan_rx: watch::Receiver<LostNodesPlan>,
-    mut mark_rx: MarkReceiver,
-    mut reporter: Reporter,
-) -> anyhow::Result<()> {
-    let mut tables = spawn_blocking(move || Tables::new(&instance)).await?;
-    let mut avoidance = Avoidance::default();
-    loop {
-        let ends_at = avoidance.next_timeout().map(|time| clock.instant(time));
-        tokio::select! {
-            Ok(()) = plan_rx.changed() => {}
-            Ok(()) = mark_rx.changed() => {}
-            () = sleep_until(ends_at) => {}
-            () = sleep_until(tables.next_timeout()) => {}
-        }
-        let mut plan = plan_rx.borrow_and_update().clone();
-        let mark = *mark_rx.borrow_and_update();
-        if mark.is_err() {
-            plan = LostNodesPlan::default();
-        }
-        let rules = avoidance.update(clock.now(), &plan.services);
-        let sync = move || {
-            tables.sync(rules, mark.unwrap_or_default());
-            tables
-        };
-        tables = spawn_blocking(sync).await?;
-        reporter.update(avoidance.nodes(), tables.problem(), plan.writes_events);
-    }
+    let suspects = reachability.suspects.keys().cloned().collect();
+    Event::Cluster(ClusterEvent::SuspectNodesChanged(suspects))
 }

@@ -211,6 +211,17 @@ groups:
       summary: Backend {{ $labels.backend }} of {{ $labels.listener }} is down for {{ $labels.node }}
       description: >-
         It fails its health check, and gets no new connections. The log of kube-vip on the node has the cause.
+  # Kubernetes notices a loss within a minute, and the avoidance ends then.
+  - alert: KubeVipNodeAvoided
+    expr: max by (lost_node) (kube_vip_node_avoided_since_seconds) > 0
+    for: 3m
+    labels:
+      severity: warning
+    annotations:
+      summary: The pods on {{ $labels.lost_node }} have got no new connections for minutes
+      description: >-
+        Other nodes do not reach them, while Kubernetes calls them ready. Check the network and the firewall of that node, and the
+        API server.
   # Without raft peers both gauges are 0.
   - alert: KubeVipRaftWithoutLeader
     expr: >-

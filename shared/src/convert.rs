@@ -2,7 +2,7 @@
 //! bytes.
 
 mod limits;
-mod lost_nodes;
+pub mod lost_nodes;
 mod managed_fields;
 pub mod reserved_addresses;
 pub mod service_without_managed_fields;
@@ -287,10 +287,12 @@ fn endpoint_addresses(
         let ip = endpoint.addresses.first()?.parse().ok()?;
         Some((ip, is_ready.unwrap_or(true), position.copied().unwrap_or(u16::MAX)))
     };
+    let valid = endpoints.iter().filter(|endpoint| entry(endpoint).is_some());
     EndpointAddresses {
         entries: endpoints.iter().filter_map(entry).collect(),
         other_nodes: others.iter().copied().cloned().collect(),
         ports: lost_nodes::endpoint_ports(slice),
+        details: lost_nodes::endpoint_details(valid),
     }
 }
 

@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use std::collections::HashSet;
 use std::fmt::Debug;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use types::backoff::Backoff;
 use types::kubernetes::ObjectKey;
@@ -53,8 +53,26 @@ pub async fn watch_objects<K, T, E, I>(
     api: Api<K>,
     config: watcher::Config,
     convert: impl Fn(K) -> Option<T> + Send,
+    to_event: impl FnMut(WatchUpdate<T>) -> I + Send,
+    events_tx: mpsc::Sender<E>,
+) where
+    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
+    T: Send,
+    E: Send,
+    I: IntoIterator<Item = E>,
+{
+    let is_open_tx = watch::Sender::default();
+    watch_and_report_gaps(api, config, convert, to_event, events_tx, is_open_tx).await;
+}
+
+/// Like [`watch_objects`]. `is_open_tx` is false while changes may be missed: from an error until the watch is open again.
+pub async fn watch_and_report_gaps<K, T, E, I>(
+    api: Api<K>,
+    config: watcher::Config,
+    convert: impl Fn(K) -> Option<T> + Send,
     mut to_event: impl FnMut(WatchUpdate<T>) -> I + Send,
     events_tx: mpsc::Sender<E>,
+    is_open_tx: watch::Sender<bool>,
 ) where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
     T: Send,
@@ -63,7 +81,7 @@ pub async fn watch_objects<K, T, E, I>(
 {
     let mut state = WatchState::new(convert, K::kind(&()).into_owned());
     while !events_tx.is_closed() {
-        let stream = stream::list_and_watch(api.clone(), config.clone());
+        let stream = stream::list_and_watch(api.clone(), config.clone(), is_open_tx.clone());
         pin_mut!(stream);
         state.forward(stream, &mut to_event, &events_tx).await;
     }

@@ -9,6 +9,7 @@ mod dsr;
 mod egress;
 mod kernel;
 mod l2_failover;
+mod lost_nodes;
 mod monitoring;
 mod platforms;
 mod pool_networks;

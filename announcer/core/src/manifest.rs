@@ -599,7 +599,7 @@ fn main_rules(options: &RbacOptions) -> Lines {
 - apiGroups: [\"\"]
   resources: [services/status]
   verbs: [patch]
-- apiGroups: [\"\"]   # egress: whose the addresses in EndpointSlices are
+- apiGroups: [\"\"]   # egress, lost backends: whose the addresses in EndpointSlices are
   resources: [pods]
   verbs: [list, watch]
 "

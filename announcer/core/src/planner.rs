@@ -354,7 +354,7 @@ pub struct Plan {
     pub egress: Arc<EgressPlan>,
     /// VLAN interfaces and gateways. Kept during shutdown, and for the next process.
     pub networks: NetworkPlan,
-    /// Services with endpoints on lost nodes.
+    /// Services with endpoints on nodes that may be lost.
     pub lost_nodes: LostNodesPlan,
     /// What to try while the process of another owner restarts.
     pub restart_checks: RestartChecks,

@@ -5,7 +5,7 @@ use announcer_core::dsr::options::DSR;
 use announcer_core::egress;
 use announcer_core::election::options::{PER_SERVICE_ELECTION_ON_DEMAND, SERVICES_ELECTION};
 use announcer_core::forwarding::options::KEEP_CONNECTIONS;
-use announcer_core::lost_nodes::options::AVOID_LOST_NODES;
+use announcer_core::lost_nodes::options::{AVOID_LOST_BACKENDS, AVOID_LOST_NODES};
 use announcer_core::model::config::{ClassRule, Config, OwnershipMode, RouteType, RoutingTable};
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::options::parse_namespace;
@@ -115,6 +115,7 @@ pub(super) fn config(
         keep_connections: options.get(&KEEP_CONNECTIONS),
         dsr: options.get(&DSR),
         avoid_lost_nodes: options.get(&AVOID_LOST_NODES),
+        ingress_controllers: options.configured(&AVOID_LOST_BACKENDS).unwrap_or_default(),
         egress: egress::options::config(options),
         service_vlans: options.configured(&SERVICE_VLANS).unwrap_or_default(),
         gateway_mark_mask: options.get(&GATEWAY_MARK_MASK),

@@ -7,6 +7,7 @@ use crate::context::Context;
 use crate::daemon::Daemon;
 use crate::health::local_ports::LocalPorts;
 use crate::health::reason::ReasonReporter;
+use crate::k8s::view::ViewState;
 use announcer_core::bgp::session_health::WantedSessions;
 use announcer_core::health::access::{
     AccessMonitor, AccessSchedule, CheckResult, FAST_SCHEDULE, SLOW_SCHEDULE,
@@ -46,7 +47,8 @@ pub(super) fn start(context: &Context, daemon: &mut Daemon) {
     if config.services {
         let client = cluster.client.clone();
         let lease = config.services_lease.clone();
-        let check = move || check_api(client.clone(), lease.clone());
+        let view = context.view.clone();
+        let check = move || check_api(client.clone(), lease.clone(), view.clone());
         daemon.spawn("API check", run_access_check(Need::Api, SLOW_SCHEDULE, check, events_tx()));
     }
     let wanted_rx = daemon.watch_plan_part(|plan, _| WantedSessions::new(&plan.named_peers));
@@ -87,14 +89,18 @@ async fn check_etcd(server: LocalApiServer, lease: ObjectKey) -> CheckResult {
     }
 }
 
-async fn check_api(client: Client, lease: ObjectKey) -> CheckResult {
+async fn check_api(client: Client, lease: ObjectKey, view: ViewState) -> CheckResult {
     let leases: Api<Lease> = Api::namespaced(client, &lease.namespace);
-    match leases.get(&lease.name).await {
+    let result = match leases.get(&lease.name).await {
         Ok(_) => CheckResult::Passed,
         Err(kube::Error::Api(status)) => CheckResult::of_api(status.code),
         // The watches log the error. It may quote a credential plugin, and anybody can read the status.
         Err(_) => CheckResult::Failed("no connection to an API server".to_owned()),
+    };
+    if result == CheckResult::Passed {
+        view.confirm();
     }
+    result
 }
 
 fn check_bgp_sessions(established: usize) -> CheckResult {

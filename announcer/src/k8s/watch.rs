@@ -5,6 +5,7 @@ use crate::k8s::cluster_id::{self, ClusterIdTask};
 use crate::k8s::nodes::{NodeNeeds, watch_nodes};
 use crate::k8s::pools::{SeenServices, watch_pools};
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
+use crate::k8s::view::ViewState;
 use announcer_core::bgp::node_peers::read;
 use announcer_core::model::bgp_peer::NodePeers;
 use announcer_core::model::reserved_addresses::ReservedAddressEvent;
@@ -15,16 +16,44 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::runtime::watcher;
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
+use shared::convert::lost_nodes::{HEADLESS_LABEL, allows_redirects};
 use shared::convert::service_without_managed_fields::ServiceObject;
 use shared::convert::{self, NodeObject};
 use shared::kube_client::KubeConnection;
 use shared::kube_client::connector::ApiServers;
-use shared::watch::{WatchUpdate, watch_objects};
+use shared::watch::{WatchUpdate, watch_and_report_gaps, watch_objects};
 use std::net::{IpAddr, SocketAddr};
 use tokio::sync::{mpsc, watch};
 use types::kubernetes::{NodeName, Service};
 use types::labels::Labels;
+
+/// Where the watches report.
+#[derive(Debug, Clone)]
+pub struct WatchOutputs {
+    /// To the planner.
+    pub events_tx: mpsc::Sender<Event>,
+    /// How current Services and EndpointSlices are.
+    pub view: ViewState,
+}
+
+/// What is read of Services and their EndpointSlices.
+#[derive(Debug, Clone)]
+struct ServiceScope {
+    /// `None`: all.
+    namespace: Option<String>,
+    /// Only the selectors of pools read labels. Without tenants they would cost memory on every node for nothing.
+    needs_labels: bool,
+    /// Ingress controllers are named, so Services of all types count.
+    needs_backends: bool,
+}
+
+/// What is kept of a Service of any type.
+struct WatchedService {
+    service: Service,
+    cluster_ips: Box<[IpAddr]>,
+    allows_redirects: bool,
+}
 
 /// Returns the watches that the controller needs, with their names. Services and EndpointSlices are those of the configured
 /// namespace, or of all. If only the control plane is announced, the watch is just for the addresses of the API servers.
@@ -35,10 +64,10 @@ pub fn cluster_watches(
     nodes: NodeNeeds,
     unwatched: UnwatchedAddresses,
     cluster_id: ClusterIdTask,
-    events_tx: &mpsc::Sender<Event>,
+    outputs: WatchOutputs,
 ) -> Vec<(&'static str, BoxFuture<'static, ()>)> {
-    let (namespace, servers) = (config.services_namespace.clone(), connection.servers.clone());
-    let (client, events_tx) = (|| connection.client.clone(), || events_tx.clone());
+    let servers = connection.servers.clone();
+    let (client, events_tx) = (|| connection.client.clone(), || outputs.events_tx.clone());
     if !config.planner.services {
         let watch =
             |servers| watch_api_server_endpoints(client(), Some(servers), events_tx()).boxed();
@@ -46,23 +75,16 @@ pub fn cluster_watches(
     }
     let isolates_tenants = config.planner.tenant_pools.is_some();
     let (seen_tx, seen_rx) = watch::channel(SeenServices::default());
+    let scope = ServiceScope {
+        namespace: config.services_namespace.clone(),
+        needs_labels: isolates_tenants,
+        needs_backends: !config.planner.ingress_controllers.is_empty(),
+    };
+    let services = watch_services(client(), scope.clone(), seen_tx, cluster_id, outputs.clone());
+    let slices = watch_endpoint_slices(client(), scope, servers, outputs.clone());
     let mut watches = vec![
-        (
-            "Service watch",
-            watch_services(
-                client(),
-                namespace.clone(),
-                isolates_tenants,
-                seen_tx,
-                cluster_id,
-                events_tx(),
-            )
-            .boxed(),
-        ),
-        (
-            "EndpointSlice watch",
-            watch_endpoint_slices(client(), namespace, servers, events_tx()).boxed(),
-        ),
+        ("Service watch", services.boxed()),
+        ("EndpointSlice watch", slices.boxed()),
         ("Node watch", watch_nodes(nodes, unwatched, events_tx()).boxed()),
     ];
     let key = config.planner.pools_config_map.clone();
@@ -71,46 +93,46 @@ pub fn cluster_watches(
     watches
 }
 
-/// Watches Services, in `namespace` or in all, once the cluster is identified. Of those of another type than LoadBalancer only
-/// the cluster IPs count.
+/// Watches the Services of `scope`, once the cluster is identified. Of those of another type than LoadBalancer little counts.
 async fn watch_services(
     client: Client,
-    namespace: Option<String>,
-    needs_labels: bool,
+    scope: ServiceScope,
     seen_tx: watch::Sender<SeenServices>,
     cluster_id: ClusterIdTask,
-    events_tx: mpsc::Sender<Event>,
+    outputs: WatchOutputs,
 ) {
     let state_rx = cluster_id.subscribe();
+    let identify = cluster_id.run(outputs.events_tx.clone());
     let load_balancer_services = async {
         cluster_id::wait_until_known(state_rx).await;
-        watch_load_balancer_services(client, namespace, needs_labels, seen_tx, events_tx.clone())
-            .await;
+        watch_load_balancer_services(client, scope, seen_tx, outputs).await;
     };
-    tokio::join!(cluster_id.run(events_tx.clone()), load_balancer_services);
+    tokio::join!(identify, load_balancer_services);
 }
 
 async fn watch_load_balancer_services(
     client: Client,
-    namespace: Option<String>,
-    needs_labels: bool,
+    scope: ServiceScope,
     seen_tx: watch::Sender<SeenServices>,
-    events_tx: mpsc::Sender<Event>,
+    outputs: WatchOutputs,
 ) {
-    let api: Api<ServiceObject> = match &namespace {
+    let WatchOutputs { events_tx, view } = outputs;
+    let api: Api<ServiceObject> = match &scope.namespace {
         Some(namespace) => Api::namespaced(client, namespace),
         None => Api::all(client),
     };
-    let to_events = |observed: WatchUpdate<(Service, Box<[IpAddr]>)>| {
-        let (key, ips, event) = match observed {
-            WatchUpdate::Applied((service, ips)) => {
+    let to_events = |observed: WatchUpdate<WatchedService>| {
+        view.confirm();
+        let (key, ips, allows_redirects, event) = match observed {
+            WatchUpdate::Applied(WatchedService { service, cluster_ips, allows_redirects }) => {
                 if service.pool_mark().is_some() {
                     seen_tx.send_modify(|seen| seen.has_mark = true);
                 }
-                (service.key.clone(), ips, Event::Cluster(ClusterEvent::for_service(service)))
+                let key = service.key.clone();
+                (key, cluster_ips, allows_redirects, ClusterEvent::for_service(service))
             }
             WatchUpdate::Deleted(key) => {
-                (key.clone(), Box::default(), Event::Cluster(ClusterEvent::ServiceDeleted(key)))
+                (key.clone(), Box::default(), false, ClusterEvent::ServiceDeleted(key))
             }
             WatchUpdate::Synced => {
                 seen_tx.send_modify(|seen| seen.is_listed = true);
@@ -121,70 +143,77 @@ async fn watch_load_balancer_services(
             }
             WatchUpdate::Forbidden => return Vec::new(),
         };
-        vec![
-            Event::Cluster(ClusterEvent::Reserved(ReservedAddressEvent::ClusterIpsChanged(
-                key, ips,
-            ))),
-            event,
-        ]
+        let reserved = ReservedAddressEvent::ClusterIpsChanged(key.clone(), ips);
+        let mut events =
+            vec![Event::Cluster(ClusterEvent::Reserved(reserved)), Event::Cluster(event)];
+        if scope.needs_backends {
+            events.push(Event::Feature(FeatureEvent::Backend(key, allows_redirects)));
+        }
+        events
     };
-    let trim = move |object| {
-        let ips = convert::cluster_ips(&object);
+    let trim = |object| {
+        let cluster_ips = convert::cluster_ips(&object);
+        let allows_redirects = allows_redirects(&object);
         let mut service = convert::convert_service(object);
-        // Only the selectors of pools read labels. Without tenants they would cost memory on every node for nothing.
-        if !needs_labels {
+        if !scope.needs_labels {
             service.options.labels = Labels::default();
         }
-        Some((service, ips))
+        Some(WatchedService { service, cluster_ips, allows_redirects })
     };
-    watch_objects(api, watcher::Config::default(), trim, to_events, events_tx).await;
+    let is_open_tx = view.services_open.clone();
+    watch_and_report_gaps(api, watcher::Config::default(), trim, to_events, events_tx, is_open_tx)
+        .await;
 }
 
-/// Watches EndpointSlices of Services that have a cluster IP, in `namespace` or in all. Those of the Service
-/// `default/kubernetes` also update the API server addresses in `servers`.
+/// Watches the EndpointSlices of `scope`. Those of the Service `default/kubernetes` also update the API server addresses in
+/// `servers`.
 async fn watch_endpoint_slices(
     client: Client,
-    namespace: Option<String>,
+    scope: ServiceScope,
     servers: Option<ApiServers>,
-    events_tx: mpsc::Sender<Event>,
+    outputs: WatchOutputs,
 ) {
+    let WatchOutputs { events_tx, view } = outputs;
     let api_server_endpoints = async {
-        if namespace.as_deref().is_some_and(|namespace| namespace != "default") {
+        if scope.namespace.as_deref().is_some_and(|namespace| namespace != "default") {
             watch_api_server_endpoints(client.clone(), servers.clone(), events_tx.clone()).await;
         }
     };
-    let api: Api<EndpointSlice> = match &namespace {
+    let api: Api<EndpointSlice> = match &scope.namespace {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
     };
-    // A headless Service cannot be of type LoadBalancer.
-    let selector = watcher::Config::default()
-        .labels("kubernetes.io/service-name,!service.kubernetes.io/headless");
-    let to_events = |observed| match observed {
-        WatchUpdate::Applied((slice, addresses)) => [
-            Some(Event::Cluster(ClusterEvent::EndpointSliceUpdated(slice))),
-            report_api_servers(addresses, servers.as_ref()),
-        ],
-        WatchUpdate::Deleted(key) => {
-            [Some(Event::Cluster(ClusterEvent::EndpointSliceDeleted(key))), None]
-        }
-        WatchUpdate::Synced => [Some(Event::Cluster(ClusterEvent::EndpointSlicesSynced)), None],
-        WatchUpdate::Forbidden => {
-            [Some(Event::Cluster(ClusterEvent::EndpointSlicesForbidden)), None]
-        }
+    // A headless Service cannot be of type LoadBalancer, but it keeps its pods from being redirected.
+    let mut labels = "kubernetes.io/service-name".to_owned();
+    if !scope.needs_backends {
+        labels = format!("{labels},!{HEADLESS_LABEL}");
+    }
+    let to_events = |observed| {
+        view.confirm();
+        let (event, addresses) = match observed {
+            WatchUpdate::Applied((slice, addresses)) => {
+                (ClusterEvent::EndpointSliceUpdated(slice), addresses)
+            }
+            WatchUpdate::Deleted(key) => (ClusterEvent::EndpointSliceDeleted(key), None),
+            WatchUpdate::Synced => (ClusterEvent::EndpointSlicesSynced, None),
+            WatchUpdate::Forbidden => (ClusterEvent::EndpointSlicesForbidden, None),
+        };
+        [Event::Cluster(event)].into_iter().chain(report_api_servers(addresses, servers.as_ref()))
     };
-    let trim = |object| {
+    let trim = |object: EndpointSlice| {
         let addresses = convert::api_server_addresses(&object);
-        Some((convert::convert_endpoint_slice(object)?, addresses))
+        let is_headless = object.labels().contains_key(HEADLESS_LABEL);
+        let mut slice = convert::convert_endpoint_slice(object)?;
+        // kube-proxy ignores such a slice, so it must not count for a load balancer. No Service can have this name.
+        if is_headless {
+            slice.service.name = format!("{} (headless)", slice.service.name).into();
+        }
+        Some((slice, addresses))
     };
+    let selector = watcher::Config::default().labels(&labels);
+    let is_open_tx = view.slices_open.clone();
     tokio::join!(
-        watch_objects(
-            api,
-            selector,
-            trim,
-            |change| to_events(change).into_iter().flatten(),
-            events_tx.clone()
-        ),
+        watch_and_report_gaps(api, selector, trim, to_events, events_tx.clone(), is_open_tx),
         api_server_endpoints
     );
 }

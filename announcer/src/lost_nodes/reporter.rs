@@ -1,6 +1,7 @@
 //! Tells the log, the metric, the status and Kubernetes which nodes are avoided.
 
 use crate::lost_nodes::metrics::LostNodeMetrics;
+use announcer_core::lost_nodes::checks::Cause;
 use shared::events::{EventRecorder, EventRequest, Severity, Subject};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -12,8 +13,9 @@ const EVENT_REASON: &str = "NodeAvoided";
 /// What the kernel does.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Applied {
-    pub(super) avoided_since: BTreeMap<NodeName, Instant>,
+    pub(super) avoided_since: BTreeMap<NodeName, (Instant, Cause)>,
     pub(super) problem: Option<String>,
+    pub(super) is_view_outdated: bool,
 }
 
 /// Reports each change once.
@@ -42,16 +44,19 @@ impl Reporter {
     /// Reports that `nodes` are avoided, or the `problem` that prevents it.
     pub(super) fn update(
         &mut self,
-        nodes: &BTreeSet<NodeName>,
+        nodes: &BTreeMap<NodeName, Cause>,
         problem: Option<&str>,
-        writes_events: bool,
+        is_view_outdated: bool,
     ) {
         let mut before = self.applied_tx.borrow().clone();
         let mut avoided_since = BTreeMap::new();
         if problem.is_none() {
-            for node in nodes {
-                let since = before.avoided_since.remove(node).unwrap_or_else(|| self.begin(node));
-                avoided_since.insert(node.clone(), since);
+            for (node, cause) in nodes {
+                let since = match before.avoided_since.remove(node) {
+                    Some((since, _)) => since,
+                    None => self.begin(node, *cause),
+                };
+                avoided_since.insert(node.clone(), (since, *cause));
             }
         } else if before.problem.is_none() {
             tracing::warn!(
@@ -64,30 +69,50 @@ impl Reporter {
             self.metrics.end(&node.0);
             self.with_event.remove(node);
         }
-        // If the lost node was the one that writes Events, its successor may be chosen after the rules were installed.
-        for node in avoided_since.keys() {
-            if writes_events && self.with_event.insert(node.clone()) {
-                self.recorder.record(event(node));
-            }
+        if is_view_outdated && !before.is_view_outdated {
+            tracing::warn!(
+                "not avoiding a lost node, because kube-proxy has newer endpoints; check the access to the API server"
+            );
         }
-        self.applied_tx
-            .send_replace(Applied { avoided_since, problem: problem.map(str::to_owned) });
+        let problem = problem.map(str::to_owned);
+        self.applied_tx.send_replace(Applied { avoided_since, problem, is_view_outdated });
     }
 
-    fn begin(&self, node: &NodeName) -> Instant {
-        tracing::warn!(lost_node = %node, "node does not answer pings, its pods get no new connections");
+    /// Gives each of the `nodes` that is avoided one Event. That may be later than its rules: the lost node may have been the
+    /// one that writes Events.
+    pub(super) fn write_events(&mut self, nodes: &BTreeMap<NodeName, Cause>) {
+        for (node, cause) in nodes {
+            let is_avoided = self.applied_tx.borrow().avoided_since.contains_key(node);
+            if is_avoided && self.with_event.insert(node.clone()) {
+                self.recorder.record(event(node, *cause));
+            }
+        }
+    }
+
+    fn begin(&self, node: &NodeName, cause: Cause) -> Instant {
+        if cause == Cause::SilentNode {
+            tracing::warn!(lost_node = %node, "node does not answer pings, its pods get no new connections");
+        } else {
+            tracing::warn!(lost_node = %node, "pods answer no TCP handshake, and get no new connections");
+        }
         self.metrics.begin(&node.0);
         Instant::now()
     }
 }
 
-fn event(node: &NodeName) -> EventRequest {
+fn event(node: &NodeName, cause: Cause) -> EventRequest {
+    let fault = match cause {
+        Cause::SilentNode => format!("{node} does not answer pings"),
+        Cause::NotYetAnswered | Cause::FailedHandshakes => {
+            format!("Pods on {node} answer no TCP handshake, as during a reboot")
+        }
+    };
     EventRequest {
         subject: Subject::Node { name: node.clone(), topic: EVENT_REASON.to_owned() },
         severity: Severity::Warning,
         reason: EVENT_REASON.to_owned(),
         message: format!(
-            "{node} does not answer pings, so new connections to LoadBalancer addresses go to pods on other nodes. \
+            "{fault}, so new connections to LoadBalancer addresses go to pods on other nodes. \
              Check the node and its network"
         ),
     }

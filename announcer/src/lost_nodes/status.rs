@@ -1,8 +1,11 @@
 //! Lost nodes in `kube-vip status`.
 
+use crate::lost_nodes::pods::KnownPods;
 use crate::lost_nodes::reporter::Applied;
+use announcer_core::lost_nodes::checks::Cause;
 use announcer_core::lost_nodes::detector::Reachability;
-use announcer_core::lost_nodes::report::{AvoidedNode, LostNodesStatus, OffReason};
+use announcer_core::lost_nodes::planning::LostNodesPlan;
+use announcer_core::lost_nodes::report::{AvoidedNode, LostNodesStatus, OffReason, RedirectStatus};
 use shared::cli::{format_duration, format_table};
 
 pub(super) fn collect(
@@ -10,9 +13,10 @@ pub(super) fn collect(
     reachability: &Reachability,
     applied: &Applied,
 ) -> LostNodesStatus {
-    let avoided = applied.avoided_since.iter().map(|(node, since)| AvoidedNode {
+    let avoided = applied.avoided_since.iter().map(|(node, (since, cause))| AvoidedNode {
         node: node.0.clone(),
         since_seconds: since.elapsed().as_secs_f64(),
+        answers_pings: *cause != Cause::SilentNode,
     });
     LostNodesStatus {
         off: off.map(|reason| reason.to_string()),
@@ -20,7 +24,23 @@ pub(super) fn collect(
         uncovered: reachability.unknown.iter().map(ToString::to_string).collect(),
         avoided: avoided.collect(),
         problem: applied.problem.clone(),
+        is_view_outdated: applied.is_view_outdated,
+        redirects: None,
     }
+}
+
+pub(super) fn redirects(plan: &LostNodesPlan, pods: &KnownPods) -> RedirectStatus {
+    let mut status =
+        RedirectStatus { controller_pods: Vec::new(), problems: plan.controllers.problems.clone() };
+    if pods.is_forbidden && !*pods.is_open.borrow() {
+        status.problems.push(
+            "the Pods cannot be read; let the role of kube-vip list and watch pods".to_owned(),
+        );
+    } else if pods.is_listed {
+        let sources = pods.addresses.sources(&plan.controllers);
+        status.controller_pods = sources.iter().map(ToString::to_string).collect();
+    }
+    status
 }
 
 /// Returns the table; `None` if no node is avoided.

@@ -3,12 +3,13 @@
 use crate::net::conntrack::{DELETE_BATCH_SIZE, delete_entries, for_each_entry};
 use crate::net::netfilter::NetfilterSocket;
 use crate::net::nftables::pairs::TablePairs;
-use announcer_core::lost_nodes::avoidance::is_outdated;
-use announcer_core::lost_nodes::planning::PortRules;
+use announcer_core::lost_nodes::avoidance::{Avoided, EntryFate};
 use announcer_core::lost_nodes::table::{RENEWAL_INTERVAL, install_batches, renewal_batches};
+use announcer_core::wire::conntrack::ConntrackEntry;
 use announcer_core::wire::nftables::TableKind;
 use std::collections::BTreeSet;
 use std::io;
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 use types::address::Family;
 
@@ -23,12 +24,13 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The tables of both families. Its methods wait for the kernel.
 pub(super) struct Tables {
     pairs: TablePairs,
-    rules: PortRules,
+    avoided: Avoided,
     mark: u32,
-    /// Why the kernel does not have `rules`.
+    /// Why the kernel does not have the rules.
     problem: Option<String>,
     renew_at: Instant,
     cleanup_at: Option<Instant>,
+    has_waiting_flows: bool,
 }
 
 impl Tables {
@@ -43,11 +45,12 @@ impl Tables {
         pairs.close_unused_sockets();
         Self {
             pairs,
-            rules: PortRules::new(),
+            avoided: Avoided::default(),
             mark: 0,
             problem: None,
             renew_at: Instant::now(),
             cleanup_at: None,
+            has_waiting_flows: false,
         }
     }
 
@@ -55,17 +58,25 @@ impl Tables {
         self.problem.as_deref()
     }
 
+    /// Returns whether the last cleanup has left answered UDP flows to a lost pod.
+    pub(super) const fn has_waiting_flows(&self) -> bool {
+        self.has_waiting_flows
+    }
+
     pub(super) fn next_timeout(&self) -> Option<Instant> {
-        if self.rules.is_empty() {
+        if self.avoided.rules.is_empty() {
             return None;
         }
         Some(self.cleanup_at.map_or(self.renew_at, |cleanup_at| cleanup_at.min(self.renew_at)))
     }
 
-    /// Makes `rules` all that the kernel has, and does what is due.
-    pub(super) fn sync(&mut self, rules: PortRules, mark: u32) {
-        let mut needs_install = rules != self.rules || mark != self.mark;
-        self.rules = rules;
+    /// Makes the rules of `avoided` all that the kernel has, and does what is due.
+    pub(super) fn sync(&mut self, avoided: Avoided, mark: u32) {
+        let mut needs_install = avoided.rules != self.avoided.rules || mark != self.mark;
+        if self.problem.is_none() && !avoided.abandoned.is_subset(&self.avoided.abandoned) {
+            self.cleanup_at.get_or_insert_with(Instant::now);
+        }
+        self.avoided = avoided;
         self.mark = mark;
         if !needs_install && Instant::now() >= self.renew_at {
             needs_install = !self.renew();
@@ -81,7 +92,7 @@ impl Tables {
     }
 
     fn families(&self) -> BTreeSet<Family> {
-        self.rules.keys().map(|(vip, _)| Family::of(*vip)).collect()
+        self.avoided.rules.keys().map(|(vip, _)| Family::of(*vip)).collect()
     }
 
     fn install(&mut self) {
@@ -100,6 +111,7 @@ impl Tables {
         }
         if wanted.is_empty() || self.problem.is_some() {
             self.cleanup_at = None;
+            self.has_waiting_flows = false;
         } else if self.cleanup_at.is_none() {
             self.cleanup_at = Some(Instant::now() + CLEANUP_DELAY);
         }
@@ -108,7 +120,9 @@ impl Tables {
     fn install_family(&mut self, family: Family) -> io::Result<()> {
         let spare = self.pairs.spare(ALL_INTERFACES, family.into())?;
         let name = spare.name().clone();
-        self.pairs.install(spare, || install_batches(name.table(), family, &self.rules, self.mark))
+        self.pairs.install(spare, || {
+            install_batches(name.table(), family, &self.avoided.rules, self.mark)
+        })
     }
 
     /// Returns false if the tables have to be installed again.
@@ -121,7 +135,7 @@ impl Tables {
             let Some(table) = self.pairs.current(ALL_INTERFACES, family.into()) else {
                 return false;
             };
-            let batches = renewal_batches(table.name().table(), family, &self.rules);
+            let batches = renewal_batches(table.name().table(), family, &self.avoided.rules);
             if batches.iter().any(|batch| table.change(batch).is_err()) {
                 return false;
             }
@@ -129,20 +143,70 @@ impl Tables {
         true
     }
 
-    fn clean_up_conntrack(&self) -> io::Result<()> {
-        let socket = NetfilterSocket::open()?;
-        let deadline = Instant::now() + CLEANUP_TIMEOUT;
-        for family in self.families() {
-            let mut outdated = Vec::new();
-            for_each_entry(&socket, family, deadline, |entry| {
-                if is_outdated(&entry, &self.rules) {
-                    outdated.push(entry);
-                }
-            })?;
-            for batch in outdated.chunks(DELETE_BATCH_SIZE) {
-                delete_entries(&socket, batch)?;
-            }
-        }
+    fn clean_up_conntrack(&mut self) -> io::Result<()> {
+        let mut has_waiting_flows = false;
+        delete_where(&self.families(), |entry| {
+            let fate = self.avoided.judge(entry);
+            has_waiting_flows |= fate == EntryFate::Waits;
+            fate == EntryFate::Deleted
+        })?;
+        self.has_waiting_flows = has_waiting_flows;
         Ok(())
     }
+}
+
+/// Deletes the entries of the connections to `addresses` that lead to another pod. Their next packet gets a reset.
+pub(super) fn end_redirected_connections(addresses: &BTreeSet<IpAddr>) {
+    if addresses.is_empty() {
+        return;
+    }
+    let families = addresses.iter().copied().map(Family::of).collect();
+    let result = delete_where(&families, |entry| {
+        let [_, destination, answering, _] = entry.addresses;
+        addresses.contains(&destination) && answering != destination
+    });
+    if let Err(error) = result {
+        tracing::warn!(%error, "failed to delete conntrack entries, an ingress controller may keep connections to the wrong pod");
+    }
+}
+
+/// Returns the destinations of the open connections from `sources` that another address answers, each with that address.
+pub(super) fn translated_connections(sources: &BTreeSet<IpAddr>) -> BTreeSet<(IpAddr, IpAddr)> {
+    let mut found = BTreeSet::new();
+    let mut read = |family| -> io::Result<()> {
+        let deadline = Instant::now() + CLEANUP_TIMEOUT;
+        for_each_entry(&NetfilterSocket::open()?, family, deadline, |entry| {
+            let [source, destination, answering, _] = entry.addresses;
+            if entry.is_open_tcp && answering != destination && sources.contains(&source) {
+                found.insert((destination, answering));
+            }
+        })?;
+        Ok(())
+    };
+    for family in sources.iter().copied().map(Family::of).collect::<BTreeSet<_>>() {
+        if let Err(error) = read(family) {
+            tracing::warn!(%error, "failed to read conntrack entries, an ingress controller may keep connections to the wrong pod");
+        }
+    }
+    found
+}
+
+fn delete_where(
+    families: &BTreeSet<Family>,
+    mut is_outdated: impl FnMut(&ConntrackEntry) -> bool,
+) -> io::Result<()> {
+    let socket = NetfilterSocket::open()?;
+    let deadline = Instant::now() + CLEANUP_TIMEOUT;
+    for family in families {
+        let mut outdated = Vec::new();
+        for_each_entry(&socket, *family, deadline, |entry| {
+            if is_outdated(&entry) {
+                outdated.push(entry);
+            }
+        })?;
+        for batch in outdated.chunks(DELETE_BATCH_SIZE) {
+            delete_entries(&socket, batch)?;
+        }
+    }
+    Ok(())
 }

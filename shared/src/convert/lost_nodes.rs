@@ -1,15 +1,18 @@
 //! Reads the fields of [`types::lost_nodes`].
 
 use super::parse_port;
+use super::service_without_managed_fields::ServiceObject;
 use k8s_openapi::api::core::v1::ServiceSpec;
-use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
 use std::collections::BTreeMap;
 use types::annotations::AVOID_LOST_NODES;
 use types::limits::{MAX_PORTS, MAX_SOURCE_RANGES};
-use types::lost_nodes::{EndpointPort, LostNodeOptions, PortName};
+use types::lost_nodes::{EndpointDetails, EndpointPort, HintName, LostNodeOptions, PortName};
 use types::settings::parse_go_bool;
 
-/// kube-proxy ignores a Service with this label.
+/// The label of the EndpointSlices of headless Services.
+pub const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
+/// The label of objects that another proxy serves.
 const PROXY_NAME_LABEL: &str = "service.kubernetes.io/service-proxy-name";
 
 /// Returns the options of a Service; `None` if they are the default, or do not apply to it.
@@ -23,12 +26,8 @@ pub(super) fn options(
     {
         return None;
     }
-    // The annotation exists to turn the feature off, so a misspelled value does that, too.
-    let is_wanted = annotations
-        .get(AVOID_LOST_NODES)
-        .is_none_or(|text| matches!(parse_go_bool(text.trim()), Ok(true)));
     let mut options = LostNodeOptions {
-        is_off: !is_wanted || labels.contains_key(PROXY_NAME_LABEL),
+        is_off: is_off(annotations, labels, spec),
         port_names: port_names(spec),
         source_ranges: None,
     };
@@ -44,6 +43,35 @@ pub(super) fn options(
         return None;
     }
     Some(Box::new(options))
+}
+
+/// Returns whether a connection to a pod of this Service, which has any type, may go to another of its pods.
+#[must_use]
+pub fn allows_redirects(object: &ServiceObject) -> bool {
+    let Some(spec) = &object.spec else { return false };
+    let none = BTreeMap::new();
+    let annotations = object.metadata.annotations.as_ref().unwrap_or(&none);
+    let labels = object.metadata.labels.as_ref().unwrap_or(&none);
+    // The clients of these Services want one particular pod.
+    let is_headless = matches!(spec.cluster_ip.as_deref(), None | Some("" | "None"));
+    let has_affinity = spec.session_affinity.as_deref() == Some("ClientIP");
+    !is_headless && !has_affinity && !is_off(annotations, labels, spec)
+}
+
+fn is_off(
+    annotations: &BTreeMap<String, String>,
+    labels: &BTreeMap<String, String>,
+    spec: &ServiceSpec,
+) -> bool {
+    // The annotation exists to turn the feature off, so a misspelled value does that, too.
+    let is_wanted = annotations
+        .get(AVOID_LOST_NODES)
+        .is_none_or(|text| matches!(parse_go_bool(text.trim()), Ok(true)));
+    let is_ignored_by_proxy =
+        labels.contains_key(PROXY_NAME_LABEL) || labels.contains_key(HEADLESS_LABEL);
+    // Such endpoints stay ready, and kube-proxy chooses them also when it knows of the loss.
+    let is_always_ready = spec.publish_not_ready_addresses == Some(true);
+    !is_wanted || is_ignored_by_proxy || is_always_ready
 }
 
 fn port_names(spec: &ServiceSpec) -> Box<[PortName]> {
@@ -62,6 +90,9 @@ pub(super) fn endpoint_ports(slice: &EndpointSlice) -> Box<[EndpointPort]> {
     if slice.address_type == "FQDN" {
         return Box::default();
     }
+    if slice.metadata.labels.as_ref().is_some_and(|labels| labels.contains_key(PROXY_NAME_LABEL)) {
+        return Box::default();
+    }
     let mut ports = Vec::new();
     for port in slice.ports.iter().flatten().take(MAX_PORTS) {
         if let Some(number @ 1..) = port.port
@@ -71,6 +102,33 @@ pub(super) fn endpoint_ports(slice: &EndpointSlice) -> Box<[EndpointPort]> {
         }
     }
     ports.into_boxed_slice()
+}
+
+/// Returns the details of each of `endpoints`; none if all have the default, as in most slices.
+pub(super) fn endpoint_details<'a>(
+    endpoints: impl Iterator<Item = &'a Endpoint>,
+) -> Box<[EndpointDetails]> {
+    let all: Box<[EndpointDetails]> = endpoints.map(details_of).collect();
+    if all.iter().all(|details| *details == EndpointDetails::default()) {
+        return Box::default();
+    }
+    all
+}
+
+fn details_of(endpoint: &Endpoint) -> EndpointDetails {
+    let mut details = EndpointDetails::default();
+    if let Some(conditions) = &endpoint.conditions {
+        // For kube-proxy a missing `serving` is true, whatever `ready` says.
+        details.is_draining =
+            conditions.terminating == Some(true) && conditions.serving != Some(false);
+    }
+    if let Some(hints) = &endpoint.hints {
+        let zones = hints.for_zones.iter().flatten();
+        details.for_zones = zones.map(|zone| HintName::new(&zone.name)).collect();
+        let nodes = hints.for_nodes.iter().flatten();
+        details.for_nodes = nodes.map(|node| HintName::new(&node.name)).collect();
+    }
+    details
 }
 
 #[cfg(test)]
@@ -93,6 +151,47 @@ mod tests {
         for metadata in [annotated("false"), annotated("off"), labelled] {
             assert!(read(metadata, json!({})).unwrap().is_off);
         }
+    }
+
+    #[test]
+    fn service_whose_endpoints_stay_ready_is_left_alone() {
+        assert!(read(json!({}), json!({"publishNotReadyAddresses": true})).unwrap().is_off);
+    }
+
+    #[test]
+    fn service_whose_clients_want_one_pod_allows_no_redirects() {
+        let opt_out = json!({"annotations": {AVOID_LOST_NODES: "false"}});
+        let cases = [
+            (json!({}), json!({"clusterIP": "10.96.0.7"}), true),
+            (opt_out, json!({"clusterIP": "10.96.0.7"}), false),
+            (json!({}), json!({"clusterIP": "None"}), false),
+            (json!({}), json!({"type": "ExternalName"}), false),
+            (json!({}), json!({"clusterIP": "10.96.0.7", "sessionAffinity": "ClientIP"}), false),
+            (json!({}), json!({"clusterIP": "10.96.0.7", "publishNotReadyAddresses": true}), false),
+        ];
+        for (metadata, spec, expected) in cases {
+            let object = serde_json::from_value(json!({"metadata": metadata, "spec": spec}));
+            assert_eq!(allows_redirects(&object.unwrap()), expected, "{spec}");
+        }
+    }
+
+    #[test]
+    fn details_stay_beside_their_endpoints() {
+        let slice = json!({
+            "metadata": {"labels": {"kubernetes.io/service-name": "web"}},
+            "addressType": "IPv4",
+            "endpoints": [
+                {"addresses": ["invalid"], "conditions": {"terminating": true}},
+                {"addresses": ["10.244.1.2"], "hints": {"forZones": [{"name": "a"}]}},
+                {"addresses": ["10.244.2.2"], "conditions": {"ready": false, "terminating": true}},
+            ],
+        });
+        let slice = crate::convert::convert_endpoint_slice(serde_json::from_value(slice).unwrap());
+        let expected = [
+            EndpointDetails { for_zones: [HintName::new("a")].into(), ..Default::default() },
+            EndpointDetails { is_draining: true, ..Default::default() },
+        ];
+        assert_eq!(*slice.unwrap().addresses.details, expected);
     }
 
     #[test]

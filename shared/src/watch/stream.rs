@@ -11,6 +11,7 @@
 
 use crate::kube_client::REQUEST_TIMEOUT;
 use crate::kube_client::errors::is_silent_connection;
+use crate::tasks::send_if_changed;
 use crate::watch::ObjectList;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
@@ -20,6 +21,7 @@ use kube::{Api, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// Seconds after which the API server ends a watch: as long as the client library allows. Each end costs a request.
@@ -41,6 +43,7 @@ struct Watcher<K> {
     config: Config,
     /// Version of the last event.
     version: String,
+    is_open_tx: watch::Sender<bool>,
 }
 
 /// What happened in a phase, if anything, and the next phase.
@@ -50,15 +53,17 @@ type Step<K> = (Option<Result<Event<K>, Error>>, Phase<K>);
 pub(super) fn list_and_watch<K>(
     api: Api<K>,
     config: Config,
+    is_open_tx: watch::Sender<bool>,
 ) -> impl Stream<Item = Result<Event<K>, Error>> + Send
 where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
 {
-    let watcher = Watcher { api, config, version: String::new() };
+    let watcher = Watcher { api, config, version: String::new(), is_open_tx };
     futures::stream::unfold((watcher, Phase::Start), |(mut watcher, mut phase)| async {
         loop {
             let result;
             (result, phase) = watcher.step(phase).await;
+            watcher.report(result.as_ref(), &phase);
             if let Some(result) = result {
                 return Some((result, (watcher, phase)));
             }
@@ -98,6 +103,18 @@ impl<K: Resource + Clone + DeserializeOwned + Debug + Send + 'static> Watcher<K>
                 }
             }
             Phase::Check => self.check_resource_version().await,
+        }
+    }
+
+    /// Tells whether all changes arrive, after a step that has ended with `result` and leads to `phase`.
+    fn report(&self, result: Option<&Result<Event<K>, Error>>, phase: &Phase<K>) {
+        match (result, phase) {
+            (Some(Ok(Event::InitDone)), _) | (_, Phase::Watching(..)) => {
+                send_if_changed(&self.is_open_tx, true);
+            }
+            // The regular end of a watch is no gap, and after a check the gap lasts.
+            (_, Phase::StartWatch) => {}
+            _ => send_if_changed(&self.is_open_tx, false),
         }
     }
 

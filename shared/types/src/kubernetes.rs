@@ -9,7 +9,7 @@ use crate::bgp::service_annotations::ServiceBgpAttributes;
 use crate::dhcp::DhcpAnnotations;
 use crate::egress::{EgressOptions, EgressRequest};
 use crate::labels::Labels;
-use crate::lost_nodes::{EndpointPort, LostNodeOptions};
+use crate::lost_nodes::{EndpointDetails, EndpointPort, LostNodeOptions};
 use crate::metal::Location;
 use crate::port_mapping::PortMappingOptions;
 use crate::status_conditions::{PoolRecord, StatusConditions};
@@ -475,6 +475,9 @@ pub struct EndpointAddresses {
     /// The ports that all of them have.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
     pub ports: Box<[EndpointPort]>,
+    /// The details of each of `entries`; empty if all have the default.
+    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
+    pub details: Box<[EndpointDetails]>,
 }
 
 /// One of them.

@@ -5,8 +5,31 @@ use crate::port::ServicePort;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+/// The name of a zone or of a node in topology hints, as a hash.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HintName(u64);
+
+impl HintName {
+    /// Hashes `name`.
+    #[must_use]
+    pub fn new(name: &str) -> Self {
+        Self(hash64(name.as_bytes()))
+    }
+}
+
+/// What kube-proxy considers of an endpoint, beside its address and whether it is ready.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct EndpointDetails {
+    /// It is terminating and still serving, so it gets connections if no endpoint is ready.
+    pub is_draining: bool,
+    /// `hints.forZones`.
+    pub for_zones: Box<[HintName]>,
+    /// `hints.forNodes`.
+    pub for_nodes: Box<[HintName]>,
+}
+
 /// The name of a port, as a hash: names are only compared, and every node keeps those of all Services. The default is no name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub struct PortName(u64);
 
 impl PortName {
@@ -32,7 +55,7 @@ pub struct EndpointPort {
 /// What a Service with policy Cluster says about the choice of its endpoints.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LostNodeOptions {
-    /// [`crate::annotations::AVOID_LOST_NODES`] turns the feature off, or another proxy than kube-proxy serves it.
+    /// [`crate::annotations::AVOID_LOST_NODES`] turns the feature off, or kube-proxy would not follow a loss.
     pub is_off: bool,
     /// The names of its ports, in their order; empty if none has a name.
     pub port_names: Box<[PortName]>,

@@ -16,7 +16,7 @@ rules:
 - apiGroups: [""]
   resources: [services/status]
   verbs: [patch]
-- apiGroups: [""]   # egress: whose the addresses in EndpointSlices are
+- apiGroups: [""]   # egress, lost backends: whose the addresses in EndpointSlices are
   resources: [pods]
   verbs: [list, watch]
 - apiGroups: [discovery.k8s.io]

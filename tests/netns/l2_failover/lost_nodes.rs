@@ -15,7 +15,8 @@ use tests::l2_cluster::objects::NAMESPACE;
 use tests::lan::{Lan, netns_socket};
 use tests::lost_nodes::{await_all_answering, await_avoided, mock_proxy_pages, nft};
 use tests::peers::backends::{Session, serve};
-use tests::wait::{self, SOON};
+use tests::process::output;
+use tests::wait::{self, LATER, SOON};
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
 
@@ -155,4 +156,38 @@ async fn lost_node_gets_no_new_traffic_and_keeps_its_tcp_connections() -> Result
         session.echo().await?;
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_of_two_nodes_blames_the_other_only_while_it_reaches_the_api() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
+    let _proxies = mock_proxy_pages(&segment)?;
+    create_slices(&segment).await?;
+    segment.start_announcer("n1", &[])?;
+    let ports = json!({"spec": {"ports": [{"name": "tcp", "port": PORT}]}});
+    segment.create_service("web", &VIPS, &ports).await?.addresses_within(LATER).await?;
+    await_all_answering(&segment, "n1").await?;
+    let selector = "--field-selector=reason=NodeAvoided";
+    let events = || output(segment.api.kubectl(&["get", "events", "-A", "-o=name", selector]));
+
+    // This is what n1 sees when it is cut off itself. An Event would wait in its queue.
+    segment.api_way("n1", Way::Silent).await?;
+    let cut = segment.detach("n2").await?;
+    await_avoided(&segment, "n1", "n2").await?;
+    cut.mend();
+    await_all_answering(&segment, "n1").await?;
+    segment.api_way("n1", Way::Open).await?;
+    segment
+        .expose("later", &[ipv4(101)], &["n1".to_owned()])
+        .await?
+        .addresses_within(LATER)
+        .await?;
+    assert_eq!(events().await?.trim(), "");
+
+    let _loss = segment.detach("n2").await?;
+    wait::answer("the Event", LATER, || async {
+        ensure!(!events().await?.trim().is_empty(), "there is none");
+        Ok(())
+    })
+    .await
 }

@@ -26,6 +26,7 @@ kube_vip_balancer_sent_bytes_total{backend="192.0.2.2:80",listener="80/tcp"} 100
 kube_vip_balancer_received_bytes_total{backend="192.0.2.2:80",listener="80/tcp"} 100
 kube_vip_balancer_connect_errors_total{backend="192.0.2.2:80",listener="80/tcp"} 1
 kube_vip_balancer_refused_connections_total{listener="80/tcp",reason="limit"} 1
+kube_vip_node_avoided_since_seconds{lost_node="n3"} 0
 kube_vip_raft_has_leader 1
 kube_vip_raft_term 1
 kube_vip_egress_pods{address="192.0.2.3"} 4
@@ -45,7 +46,7 @@ kube_vip_cloud_provider_invalid_config_keys{key=\"range-global\"} 0
 const STANDBY: &str = "kube_vip_cloud_provider_leader 0";
 
 /// A gauge, its value at a fault, the alert, and the minutes that it waits.
-const FAULTS: [(&str, &str, &str, usize); 14] = [
+const FAULTS: [(&str, &str, &str, usize); 15] = [
     ("announced_addresses", "1", "AddressNotAnnounced", 2),
     ("bgp_prefixes_unadvertisable", "1", "BgpPrefixesNotAdvertised", 10),
     ("bfd_session_up", "0", "BfdSessionDown", 10),
@@ -56,6 +57,7 @@ const FAULTS: [(&str, &str, &str, usize); 14] = [
     ("cloud_provider_invalid_config_keys", "1", "ConfigKeyInvalid", 2),
     ("balancer_accepting", "0", "BalancerNotAccepting", 1),
     ("balancer_backend_up", "0", "BalancerBackendDown", 5),
+    ("node_avoided_since_seconds", "1700000000", "NodeAvoided", 3),
     ("raft_has_leader", "0", "RaftWithoutLeader", 2),
     ("egress_port_usage_ratio", "0.9", "EgressPortsNearlyExhausted", 2),
     ("cloud_provider_leader", "0", "CloudProviderWithoutLeader", 5),
@@ -63,7 +65,7 @@ const FAULTS: [(&str, &str, &str, usize); 14] = [
 ];
 
 /// Gauges of which no value means trouble, or only one that an alert sees in another gauge.
-const GAUGES_WITHOUT_ALERT: [&str; 14] = [
+const GAUGES_WITHOUT_ALERT: [&str; 13] = [
     "balancer_open_connections",
     "bgp_prefixes_advertised",
     "bgp_prefixes_received",
@@ -77,8 +79,6 @@ const GAUGES_WITHOUT_ALERT: [&str; 14] = [
     "is_leader",
     "kept_connections",
     "owned_groups",
-    // It ends when the Node is NotReady, for which Kubernetes has its own alerts.
-    "node_avoided_since_seconds",
 ];
 
 /// Two announcers and two cloud providers, except the instances that are `gone`.

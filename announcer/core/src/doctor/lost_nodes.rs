@@ -5,10 +5,40 @@ use crate::lost_nodes::report::LostNodesStatus;
 use types::text::short_list;
 
 const CHECK: &str = "lostNodes";
+const REDIRECT_CHECK: &str = "lostBackends";
 const EFFECT: &str = "the pods of a lost node get connections until Kubernetes notices the loss";
 
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
-    facts.status.iter().flat_map(|status| &status.lost_nodes).flat_map(of_status).collect()
+    let Some(status) = facts.status.as_ref().and_then(|status| status.lost_nodes.as_ref()) else {
+        return Vec::new();
+    };
+    let mut findings = of_status(status);
+    findings.extend(of_redirects(status));
+    findings
+}
+
+fn of_redirects(status: &LostNodesStatus) -> Vec<Finding> {
+    let Some(redirects) = &status.redirects else { return Vec::new() };
+    let effect = "the ingress controller connects to the pods of a lost node until Kubernetes notices the loss";
+    let warning = |cause: &str, remedy: &str| {
+        let message = format!("svc_avoid_lost_backends has no effect: {cause}");
+        Finding::warning(REDIRECT_CHECK, message, effect, remedy)
+    };
+    if let Some(reason) = &status.off {
+        return vec![warning(reason, "change that, or give the controller retries instead")];
+    }
+    let mut findings = Vec::new();
+    for problem in &redirects.problems {
+        let (cause, remedy) = problem.rsplit_once("; ").unwrap_or((problem, "see the log"));
+        findings.push(warning(cause, remedy));
+    }
+    if !redirects.controller_pods.is_empty() {
+        let pods = short_list(&redirects.controller_pods);
+        let message =
+            format!("connections to lost pods are redirected for the controllers at {pods}");
+        findings.push(Finding::ok(REDIRECT_CHECK, message));
+    }
+    findings
 }
 
 fn of_status(status: &LostNodesStatus) -> Vec<Finding> {
@@ -22,15 +52,23 @@ fn of_status(status: &LostNodesStatus) -> Vec<Finding> {
         findings.push(Finding::ok(CHECK, message));
     }
     if !status.uncovered.is_empty() {
-        let message = format!("no answer to pings yet from {}", short_list(&status.uncovered));
-        let remedy =
-            "allow ICMP echo between the nodes; after a start, wait a second for each node";
+        let message = format!("no reliable answer to pings from {}", short_list(&status.uncovered));
+        let remedy = "allow ICMP echo between the nodes, without a rate limit; after a start, wait a second for each node";
         findings.push(Finding::warning(CHECK, message, EFFECT, remedy));
     }
     for avoided in &status.avoided {
-        let message = format!("{} has stopped answering pings", avoided.node);
+        let message = if avoided.answers_pings {
+            format!("pods on {} answer no TCP handshake", avoided.node)
+        } else {
+            format!("{} has stopped answering pings", avoided.node)
+        };
         let effect = "its pods get no new connections to LoadBalancer addresses";
         findings.push(Finding::warning(CHECK, message, effect, "check that node and its network"));
+    }
+    if status.is_view_outdated {
+        let message = "a node is lost, and kube-proxy has newer endpoints than kube-vip";
+        let remedy = "restore the access of kube-vip to the API server";
+        findings.push(Finding::warning(CHECK, message, EFFECT, remedy));
     }
     if let Some(problem) = &status.problem {
         let message = format!("cannot install the nftables rules: {problem}");
@@ -44,6 +82,20 @@ fn of_status(status: &LostNodesStatus) -> Vec<Finding> {
 mod tests {
     use super::*;
     use crate::doctor::Level;
+    use crate::lost_nodes::report::RedirectStatus;
+
+    #[test]
+    fn setting_for_controllers_without_effect_is_a_warning() {
+        let problems = vec!["Cilium takes the packets; give it retries".to_owned()];
+        let redirects = Some(RedirectStatus { problems, ..Default::default() });
+        let mut status = LostNodesStatus { redirects, ..Default::default() };
+        for cause in ["Cilium takes the packets", "no proxy"] {
+            let findings = of_redirects(&status);
+            assert_eq!((findings.len(), findings[0].level), (1, Level::Warning));
+            assert!(findings[0].message.ends_with(cause), "{findings:?}");
+            status.off = Some("no proxy".to_owned());
+        }
+    }
 
     #[test]
     fn being_off_is_no_fault_and_an_uncovered_node_is() {

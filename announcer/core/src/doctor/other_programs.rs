@@ -2,18 +2,13 @@
 
 use super::{Facts, Finding, announced_vips};
 use crate::dhcp::services::spare_macvlan;
+use crate::model::host_network::CILIUM_INTERFACE;
 use crate::model::interface::InterfaceName;
 use crate::model::problems::NODE_ADDRESS_REMEDY;
 use crate::planner::Plan;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use types::text::short_list;
-
-/// Interface that Cilium has on every node.
-const CILIUM_INTERFACE: &str = "cilium_host";
-/// Network plugins that take packets in tc, before nftables, by an interface that they create.
-const BPF_PLUGINS: [(&str, &str); 2] =
-    [(CILIUM_INTERFACE, "Cilium"), ("bpfin.cali", "Calico in eBPF mode")];
 
 pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
     let mut findings = check_other_announcers(facts);
@@ -74,7 +69,7 @@ fn check_vips_as_node_address(facts: &Facts) -> Vec<Finding> {
 }
 
 fn check_leases_behind_bpf(facts: &Facts, plan: &Plan) -> Option<Finding> {
-    let (_, plugin) = BPF_PLUGINS.iter().find(|(interface, _)| has_interface(facts, interface))?;
+    let plugin = facts.planner.state().common.network.bpf_plugin()?;
     plan.dhcp.leases.values().any(|lease| !lease.spec.uses_node_mac).then(|| {
         Finding::warning(
             "networkPlugin",

@@ -25,11 +25,13 @@ impl HelloElection {
             |group_id: &GroupId| self.members.live_claimant(*group_id, now).is_some();
         let named = self.desired.groups.iter().filter(|(_, group)| is_named_by_lease(&group.name));
         let announcers =
-            self.members.live(now).filter(|member| self.is_candidate(member, Role::Services));
+            || self.members.live(now).filter(|member| self.is_candidate(member, Role::Services));
+        let running = announcers().filter(|member| !member.shutting_down);
         let service_candidates =
             self.members.all().filter_map(|member| member.candidate_groups.services);
         let heard = HeardMembers {
-            nodes: announcers.map(|member| member.sender.node.clone()).collect(),
+            nodes: announcers().map(|member| member.sender.node.clone()).collect(),
+            running_nodes: running.map(|member| member.sender.node.clone()).collect(),
             interfaces_by_node: HeardNodes::new(),
             has_member_without_egress: (self.members.all())
                 .any(|member| !member.knows_egress && self.is_candidate(member, Role::Services)),

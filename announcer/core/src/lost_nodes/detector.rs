@@ -1,6 +1,7 @@
 //! Finds lost nodes by ping, which a kernel answers whether kube-vip runs there or not.
 //!
-//! It counts unanswered pings instead of measuring silence, so a pause of this process makes no node look lost.
+//! It counts unanswered pings instead of measuring silence, so a pause of this process makes no node look lost. Before a node
+//! counts as lost it also gets a TCP handshake, because a firewall may drop or limit pings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -22,6 +23,38 @@ const TURN_INTERVAL: Duration = Duration::from_millis(500);
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 /// Time for which a loss counts together with later ones. A node may stay switched off for days.
 const RECENT_LOSS: Duration = Duration::from_secs(120);
+/// Time without pings for a node that has answered a handshake instead of them.
+const CONTRADICTED_DELAY: Duration = Duration::from_secs(30);
+/// A node with so many losses in [`SUSPECT_TIME`], each shorter than [`SHORT_LOSS`], limits pings and drops the handshake.
+const MAX_SHORT_LOSSES: usize = 5;
+const SHORT_LOSS: Duration = Duration::from_secs(2);
+/// Time without pings for such a node. Finding it again costs those false losses.
+const FLAPPING_DELAY: Duration = Duration::from_secs(600);
+/// Shortest loss in which a machine may have booted.
+const MIN_BOOT_TIME: Duration = Duration::from_secs(4);
+/// Time for which a node stays suspect after its return, or after the stop of its kube-vip.
+const SUSPECT_TIME: Duration = Duration::from_secs(60);
+/// Time for which a lost node is pinged in each round if UDP flows wait for it. They are moved before it ends.
+const URGENT_TIME: Duration = Duration::from_secs(6);
+
+/// The nodes whose pods may be gone.
+pub type Suspects = BTreeMap<NodeName, Suspicion>;
+
+/// Why the pods of a node may be gone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Suspicion {
+    /// It has stopped answering.
+    Silent {
+        /// When that was found.
+        since: Time,
+    },
+    /// It answers again, and may have booted.
+    Returned,
+    /// Its kube-vip has stopped, so it may be shutting down.
+    ProcessStopped,
+    /// Its silence was short, or its kube-vip is back. What was found out about its pods still counts.
+    Recovered,
+}
 
 /// The nodes to ping, in the order of their first ping.
 pub type Targets = Vec<(NodeName, IpAddr)>;
@@ -33,8 +66,14 @@ pub enum Input {
     TargetsChanged(Targets),
     /// An echo reply from this address.
     ReplyReceived(IpAddr),
-    /// The election no longer hears this node.
+    /// The kernel at this address has accepted or refused a handshake.
+    HandshakeAnswered(IpAddr),
+    /// The election no longer hears this node, or its process is shutting down.
     HellosStopped(NodeName),
+    /// It hears this node, again or for the first time.
+    HellosResumed(NodeName),
+    /// Whether answered UDP flows through this node lead to a lost one.
+    FlowsWaiting(bool),
 }
 
 /// An echo request to send.
@@ -44,6 +83,8 @@ pub struct Ping {
     pub to: IpAddr,
     /// The last one was answered, so the kernel need not check its neighbor entry by ARP.
     pub confirms_neighbor: bool,
+    /// A TCP handshake with the same address is to be tried, too.
+    pub with_handshake: bool,
 }
 
 /// The result of the pings.
@@ -51,10 +92,14 @@ pub struct Ping {
 pub struct Reachability {
     /// Nodes that answer.
     pub answering: BTreeSet<NodeName>,
-    /// Nodes that have stopped answering.
-    pub lost: BTreeSet<NodeName>,
+    /// Nodes whose pods may be gone.
+    pub suspects: Suspects,
     /// Nodes whose silence means nothing: a firewall may drop the pings.
     pub unknown: BTreeSet<NodeName>,
+    /// This node and those that answer are more than half of all.
+    pub reaches_majority: bool,
+    /// Number of the nodes that are pinged.
+    pub target_count: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,6 +107,14 @@ enum Liveness {
     Unknown,
     Answering,
     Lost,
+}
+
+/// The handshake that goes with a row of unanswered pings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum NodeHandshake {
+    NotSent,
+    Sent,
+    Answered,
 }
 
 #[derive(Debug)]
@@ -75,6 +128,16 @@ struct Target {
     lost_at: Time,
     unanswered: u8,
     max_unanswered: u8,
+    handshake: NodeHandshake,
+    has_stopped_hellos: bool,
+    /// Set while it is suspect for any reason but silence.
+    suspect_until: Option<Time>,
+    /// Set while it may still be booting.
+    returned_until: Option<Time>,
+    /// When its recent short losses have ended.
+    short_losses: Vec<Time>,
+    /// Until then it gets no pings, because its firewall drops or limits them.
+    distrusted_until: Time,
 }
 
 impl Target {
@@ -87,6 +150,12 @@ impl Target {
             lost_at: Time::START,
             unanswered: 0,
             max_unanswered: MAX_UNANSWERED,
+            handshake: NodeHandshake::NotSent,
+            has_stopped_hellos: false,
+            suspect_until: None,
+            returned_until: None,
+            short_losses: Vec::new(),
+            distrusted_until: Time::START,
         }
     }
 
@@ -106,14 +175,84 @@ impl Target {
         }
     }
 
+    fn misses_pings(&self) -> bool {
+        self.unanswered >= MAX_UNANSWERED_WITHOUT_HELLOS
+            && self.handshake != NodeHandshake::Answered
+    }
+
     fn seems_lost(&self, now: Time) -> bool {
-        self.has_answered_recently(now) && self.unanswered >= MAX_UNANSWERED_WITHOUT_HELLOS
+        self.has_answered_recently(now) && self.misses_pings()
+    }
+
+    fn suspicion(&self) -> Option<Suspicion> {
+        if self.liveness == Liveness::Lost {
+            return Some(Suspicion::Silent { since: self.lost_at });
+        }
+        self.suspect_until?;
+        if self.returned_until.is_some() {
+            return Some(Suspicion::Returned);
+        }
+        Some(if self.has_stopped_hellos { Suspicion::ProcessStopped } else { Suspicion::Recovered })
     }
 
     fn ping(&mut self) -> Ping {
         let confirms_neighbor = self.liveness == Liveness::Answering && self.unanswered == 0;
         self.unanswered = self.unanswered.saturating_add(1);
-        Ping { to: self.ip, confirms_neighbor }
+        // Halfway, the handshake has time to be answered, and a single late reply causes none.
+        let is_halfway = self.unanswered > self.max_unanswered / 2;
+        let with_handshake = match self.liveness {
+            Liveness::Unknown => false,
+            Liveness::Answering => is_halfway && self.handshake == NodeHandshake::NotSent,
+            Liveness::Lost => true,
+        };
+        if with_handshake {
+            self.handshake = NodeHandshake::Sent;
+        }
+        Ping { to: self.ip, confirms_neighbor, with_handshake }
+    }
+
+    /// `heard_since` is when the hellos of its process began, if they still arrive.
+    fn record_answer(&mut self, now: Time, heard_since: Option<Time>) {
+        if self.liveness == Liveness::Lost {
+            self.suspect_until = Some(now + SUSPECT_TIME);
+            // In a large cluster even a short pause is over only at the next turn.
+            let has_run_throughout = heard_since.is_some_and(|since| since <= self.lost_at);
+            if now >= self.lost_at + MIN_BOOT_TIME && !has_run_throughout {
+                self.returned_until = self.suspect_until;
+            }
+            self.short_losses.retain(|ended_at| now < *ended_at + SUSPECT_TIME);
+            if now < self.lost_at + SHORT_LOSS {
+                self.short_losses.push(now);
+            }
+        }
+        if self.short_losses.len() >= MAX_SHORT_LOSSES {
+            self.short_losses.clear();
+            self.distrust_until(now + FLAPPING_DELAY);
+        }
+        // The replies to several pings may be under way.
+        if now < self.distrusted_until {
+            return;
+        }
+        self.liveness = Liveness::Answering;
+        self.unanswered = 0;
+        self.max_unanswered = MAX_UNANSWERED;
+        self.handshake = NodeHandshake::NotSent;
+    }
+
+    const fn distrust_until(&mut self, time: Time) {
+        self.liveness = Liveness::Unknown;
+        self.distrusted_until = time;
+        self.turn_at = time;
+    }
+
+    /// Ends what has lasted long enough. Returns whether anything has.
+    fn expire_suspicion(&mut self, now: Time) -> bool {
+        let has_booted = self.returned_until.take_if(|until| now >= *until).is_some();
+        let is_cleared = self.suspect_until.take_if(|until| now >= *until).is_some();
+        if is_cleared {
+            self.has_stopped_hellos = false;
+        }
+        has_booted || is_cleared
     }
 }
 
@@ -125,6 +264,9 @@ pub struct Detector {
     /// Set while the last pings have time to be answered.
     check_at: Option<Time>,
     discovery_at: Time,
+    has_waiting_flows: bool,
+    /// The nodes whose hellos arrive, and since when.
+    heard_since: BTreeMap<NodeName, Time>,
     has_changed: bool,
 }
 
@@ -134,15 +276,22 @@ impl Detector {
         if !std::mem::take(&mut self.has_changed) {
             return None;
         }
-        let mut result = Reachability::default();
+        let mut result = Reachability { target_count: self.targets.len(), ..Default::default() };
+        let mut reached = 1;
         for target in &self.targets {
-            let nodes = match target.liveness {
-                Liveness::Unknown => &mut result.unknown,
-                Liveness::Answering => &mut result.answering,
-                Liveness::Lost => &mut result.lost,
-            };
-            nodes.insert(target.name.clone());
+            if let Some(suspicion) = target.suspicion() {
+                result.suspects.insert(target.name.clone(), suspicion);
+            }
+            match target.liveness {
+                Liveness::Unknown => _ = result.unknown.insert(target.name.clone()),
+                Liveness::Answering => _ = result.answering.insert(target.name.clone()),
+                Liveness::Lost => {}
+            }
+            if target.liveness == Liveness::Answering && !target.misses_pings() {
+                reached += 1;
+            }
         }
+        result.reaches_majority = reached * 2 > self.targets.len() + 1;
         Some(result)
     }
 
@@ -156,32 +305,64 @@ impl Detector {
         self.has_changed = true;
     }
 
-    fn record_reply(&mut self, from: IpAddr) {
+    fn record_reply(&mut self, now: Time, from: IpAddr) {
         for target in self.targets.iter_mut().filter(|target| target.ip == from) {
-            self.has_changed |= target.liveness != Liveness::Answering;
-            target.liveness = Liveness::Answering;
-            target.unanswered = 0;
-            target.max_unanswered = MAX_UNANSWERED;
+            self.has_changed |= target.liveness != Liveness::Answering || target.misses_pings();
+            target.record_answer(now, self.heard_since.get(&target.name).copied());
+        }
+    }
+
+    fn record_handshake(&mut self, now: Time, from: IpAddr) {
+        for target in self.targets.iter_mut().filter(|target| target.ip == from) {
+            if target.liveness == Liveness::Lost {
+                self.has_changed = true;
+                target.record_answer(now, self.heard_since.get(&target.name).copied());
+            } else if target.handshake == NodeHandshake::Sent {
+                target.handshake = NodeHandshake::Answered;
+            }
         }
     }
 
     fn suspect(&mut self, now: Time, node: &NodeName) {
+        self.heard_since.remove(node);
         if let Some(target) = self.targets.iter_mut().find(|target| target.name == *node) {
             target.max_unanswered = MAX_UNANSWERED_WITHOUT_HELLOS;
+            target.has_stopped_hellos = true;
+            target.suspect_until = Some(now + SUSPECT_TIME);
+            self.has_changed = true;
             // All are pinged, because this node may be the one that is cut off.
             self.round_at = now;
+        }
+    }
+
+    fn record_hellos(&mut self, now: Time, node: &NodeName) {
+        self.heard_since.insert(node.clone(), now);
+        if let Some(target) = self.targets.iter_mut().find(|target| target.name == *node) {
+            self.has_changed |= std::mem::take(&mut target.has_stopped_hellos);
         }
     }
 
     fn find_losses(&mut self, now: Time) {
         let mut has_new_loss = false;
         for (position, target) in (0_u32..).zip(&mut self.targets) {
-            if target.is_awaited() && target.unanswered >= target.max_unanswered {
-                target.liveness = Liveness::Lost;
-                target.lost_at = now;
-                // It has another position in the list of each node, so they take turns.
-                target.turn_at = now + TURN_INTERVAL * position;
-                has_new_loss = true;
+            self.has_changed |= target.expire_suspicion(now);
+            if !target.is_awaited() || target.unanswered < target.max_unanswered {
+                continue;
+            }
+            match target.handshake {
+                // Its hellos have only just stopped, and the next ping brings the handshake.
+                NodeHandshake::NotSent => {}
+                NodeHandshake::Sent => {
+                    target.liveness = Liveness::Lost;
+                    target.lost_at = now;
+                    // It has another position in the list of each node, so they take turns.
+                    target.turn_at = now + TURN_INTERVAL * position;
+                    has_new_loss = true;
+                }
+                NodeHandshake::Answered => {
+                    target.distrust_until(now + CONTRADICTED_DELAY);
+                    self.has_changed = true;
+                }
             }
         }
         if !has_new_loss {
@@ -223,8 +404,11 @@ impl StateMachine for Detector {
     fn handle_input(&mut self, now: Time, input: Input) -> Vec<Ping> {
         match input {
             Input::TargetsChanged(targets) => self.set_targets(targets),
-            Input::ReplyReceived(from) => self.record_reply(from),
+            Input::ReplyReceived(from) => self.record_reply(now, from),
+            Input::HandshakeAnswered(from) => self.record_handshake(now, from),
             Input::HellosStopped(node) => self.suspect(now, &node),
+            Input::HellosResumed(node) => self.record_hellos(now, &node),
+            Input::FlowsWaiting(are_waiting) => self.has_waiting_flows = are_waiting,
         }
         Vec::new()
     }
@@ -237,7 +421,11 @@ impl StateMachine for Detector {
         let is_round = now >= self.round_at;
         let mut pings = Vec::new();
         for target in &mut self.targets {
-            if target.is_awaited() || (is_round && target.is_in_rounds()) {
+            // Its turn may come too late for the flows, whose packets cost it an ARP frame anyway.
+            let is_urgent = self.has_waiting_flows
+                && target.liveness == Liveness::Lost
+                && now < target.lost_at + URGENT_TIME;
+            if target.is_awaited() || (is_round && (target.is_in_rounds() || is_urgent)) {
                 pings.push(target.ping());
             }
         }
@@ -275,6 +463,8 @@ mod tests {
         detector: Detector,
         now: Time,
         result: Reachability,
+        /// The nodes whose firewalls drop pings and nothing else.
+        filtering: Vec<IpAddr>,
     }
 
     impl Simulation {
@@ -289,6 +479,21 @@ mod tests {
             self.detector.handle_input(self.now, input);
         }
 
+        fn answer(&mut self, ping: &Ping) {
+            if !self.filtering.contains(&ping.to) {
+                self.input(Input::ReplyReceived(ping.to));
+            }
+            if ping.with_handshake {
+                self.input(Input::HandshakeAnswered(ping.to));
+            }
+        }
+
+        fn lost(&self) -> BTreeSet<NodeName> {
+            let suspects = self.result.suspects.iter();
+            let silent = suspects.filter(|(_, why)| matches!(why, Suspicion::Silent { .. }));
+            silent.map(|(node, _)| node.clone()).collect()
+        }
+
         /// Lets time pass while all but the `silent` nodes answer, and returns the pings.
         fn run(&mut self, millis: u64, silent: &[u8]) -> Vec<Ping> {
             let silent: Vec<IpAddr> = silent.iter().copied().map(ip).collect();
@@ -296,7 +501,7 @@ mod tests {
             for _ in 0..millis / 10 {
                 let pings = self.detector.handle_timeout(self.now);
                 for ping in pings.iter().filter(|ping| !silent.contains(&ping.to)) {
-                    self.input(Input::ReplyReceived(ping.to));
+                    self.answer(ping);
                 }
                 all.extend(pings);
                 self.now = self.now + Duration::from_millis(10);
@@ -314,9 +519,9 @@ mod tests {
             let mut simulation = Simulation::new(3);
             simulation.run(3_000 + phase * 10, &[]);
             simulation.run(300, &[3]);
-            assert!(simulation.result.lost.is_empty());
+            assert!(simulation.lost().is_empty());
             simulation.run(600, &[3]);
-            assert_eq!(simulation.result.lost, BTreeSet::from([name(3)]));
+            assert_eq!(simulation.lost(), BTreeSet::from([name(3)]));
             simulation.run(1_100, &[]);
             assert_eq!(simulation.result.answering.len(), 2);
         }
@@ -330,7 +535,116 @@ mod tests {
             simulation.input(Input::HellosStopped(name(2)));
             simulation.input(Input::HellosStopped(name(3)));
             simulation.run(170, &[3]);
-            assert_eq!(simulation.result.lost, BTreeSet::from([name(3)]));
+            assert_eq!(simulation.lost(), BTreeSet::from([name(3)]));
+        }
+    }
+
+    #[test]
+    fn node_that_drops_or_limits_pings_is_never_lost() {
+        for passed_per_100 in [0, 1, 10] {
+            let mut simulation = Simulation::new(3);
+            simulation.run(3_000, &[]);
+            for step in 0..20_000 {
+                let is_passed = step % 100 < passed_per_100;
+                simulation.filtering = if is_passed { Vec::new() } else { vec![ip(3)] };
+                if step % 777 == 0 {
+                    simulation.input(Input::HellosStopped(name(3)));
+                }
+                simulation.run(10, &[]);
+                assert!(simulation.lost().is_empty(), "step {step}");
+            }
+        }
+    }
+
+    #[test]
+    fn node_that_comes_back_behind_a_firewall_is_found_by_handshake() {
+        let mut simulation = Simulation::new(3);
+        simulation.run(3_000, &[]);
+        simulation.run(10_000, &[3]);
+        simulation.filtering = vec![ip(3)];
+        simulation.run(2_000, &[]);
+        assert!(simulation.lost().is_empty());
+    }
+
+    #[test]
+    fn node_that_keeps_coming_back_at_once_is_no_longer_pinged() {
+        let mut simulation = Simulation::new(3);
+        simulation.run(3_000, &[]);
+        let mut losses = 0;
+        for _ in 0..100 {
+            simulation.run(1_000, &[3]);
+            losses += simulation.lost().len();
+            simulation.run(1_000, &[]);
+        }
+        assert_eq!(losses, MAX_SHORT_LOSSES);
+    }
+
+    #[test]
+    fn node_whose_hellos_went_on_has_not_booted() {
+        let mut simulation = Simulation::new(3);
+        simulation.input(Input::HellosResumed(name(3)));
+        simulation.run(3_000, &[]);
+        simulation.run(10_000, &[3]);
+        simulation.run(2_000, &[]);
+        assert_eq!(simulation.result.suspects[&name(3)], Suspicion::Recovered);
+    }
+
+    #[test]
+    fn answering_nodes_get_no_handshakes() {
+        let pings = Simulation::new(5).run(60_000, &[]);
+        assert!(pings.iter().all(|ping| !ping.with_handshake));
+    }
+
+    #[test]
+    fn node_is_suspect_for_a_minute_after_its_return() {
+        for (silence, suspicion) in [(2_000, Suspicion::Recovered), (10_000, Suspicion::Returned)] {
+            let mut simulation = Simulation::new(3);
+            simulation.run(3_000, &[]);
+            simulation.run(silence, &[3]);
+            simulation.run(59_000, &[]);
+            assert_eq!(simulation.result.suspects, [(name(3), suspicion)].into());
+            simulation.run(3_000, &[]);
+            assert!(simulation.result.suspects.is_empty());
+        }
+    }
+
+    #[test]
+    fn node_is_suspect_for_a_minute_after_its_process_has_stopped() {
+        let mut simulation = Simulation::new(3);
+        simulation.run(3_000, &[]);
+        simulation.input(Input::HellosStopped(name(3)));
+        simulation.run(30_000, &[]);
+        assert_eq!(simulation.result.suspects[&name(3)], Suspicion::ProcessStopped);
+        simulation.input(Input::HellosResumed(name(3)));
+        simulation.run(29_000, &[]);
+        assert_eq!(simulation.result.suspects[&name(3)], Suspicion::Recovered);
+        simulation.run(2_000, &[]);
+        assert!(simulation.result.suspects.is_empty());
+    }
+
+    #[test]
+    fn pause_ends_in_time_for_waiting_flows_also_with_50_nodes() {
+        let mut simulation = Simulation::new(50);
+        simulation.run(50_000, &[]);
+        simulation.run(1_000, &[50]);
+        simulation.input(Input::FlowsWaiting(true));
+        simulation.run(2_000, &[50]);
+        assert_eq!(simulation.lost().len(), 1);
+        simulation.run(600, &[]);
+        assert!(simulation.lost().is_empty());
+    }
+
+    #[test]
+    fn half_of_the_nodes_is_no_majority() {
+        let cases: [(u8, &[u8], bool); 3] =
+            [(2, &[2], false), (3, &[2], true), (4, &[2, 3], false)];
+        for (nodes, silent, expected) in cases {
+            let mut simulation = Simulation::new(nodes);
+            simulation.run(5_000, &[]);
+            simulation.input(Input::HellosStopped(name(2)));
+            simulation.run(170, silent);
+            assert!(simulation.lost().contains(&name(2)));
+            assert_eq!(simulation.result.reaches_majority, expected, "{nodes} nodes");
         }
     }
 
@@ -350,7 +664,7 @@ mod tests {
         for step in 0..100 {
             let silent: &[u8] = if step < 30 { &[2, 3, 4, 5] } else { &[] };
             simulation.run(100, silent);
-            assert!(simulation.result.lost.is_empty());
+            assert!(simulation.lost().is_empty());
         }
         assert_eq!(simulation.result.answering.len(), 4);
     }
@@ -362,7 +676,7 @@ mod tests {
             simulation.run(5_000, &[]);
             simulation.run(millis_between, &[4, 5]);
             simulation.run(1_000, &[3, 4, 5]);
-            assert_eq!(simulation.result.lost.len(), lost);
+            assert_eq!(simulation.lost().len(), lost);
         }
     }
 

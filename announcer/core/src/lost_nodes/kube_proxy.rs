@@ -2,6 +2,10 @@
 
 use crate::lost_nodes::report::OffReason;
 use serde_json::Value;
+use std::time::Duration;
+
+/// Unix time at which kube-proxy has last learnt of a change. Newer versions have a sample for each family.
+const LAST_CHANGE_METRIC: &str = "kubeproxy_sync_proxy_rules_last_queued_timestamp_seconds";
 
 /// Returns the packet mark that makes kube-proxy masquerade a connection, and accept it in the chain FORWARD. `mode` is its page
 /// `/proxyMode`, and `config` its page `/configz`.
@@ -23,6 +27,17 @@ pub fn masquerade_mark(mode: &str, config: &str) -> Result<u32, OffReason> {
     }
 }
 
+/// Returns the Unix time at which kube-proxy has last learnt of a change of Services or endpoints. `metrics` is its page `/metrics`.
+#[must_use]
+pub fn last_change(metrics: &str) -> Option<Duration> {
+    let samples = metrics.lines().filter_map(|line| line.strip_prefix(LAST_CHANGE_METRIC));
+    let values = samples.filter(|rest| rest.starts_with([' ', '{'])).filter_map(|rest| {
+        let seconds = rest.rsplit(' ').next()?.parse().ok()?;
+        Duration::try_from_secs_f64(seconds).ok()
+    });
+    values.max()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -35,6 +50,21 @@ mod tests {
         assert_eq!(masquerade_mark("iptables", CONFIG), Ok(0x4000));
         assert_eq!(masquerade_mark("nftables", CONFIG), Ok(8));
         assert_eq!(masquerade_mark("ipvs", CONFIG), Err(OffReason::ProxyMode));
+    }
+
+    #[test]
+    fn last_change_is_that_of_any_family() {
+        let page = format!(
+            "# TYPE {LAST_CHANGE_METRIC} gauge\n\
+             {LAST_CHANGE_METRIC}{{ip_family=\"IPv4\"}} 1.7e+09\n\
+             {LAST_CHANGE_METRIC}{{ip_family=\"IPv6\"}} 1.8e+09\n\
+             {LAST_CHANGE_METRIC}_other 1.9e+09\n"
+        );
+        assert_eq!(last_change(&page), Some(Duration::from_secs(1_800_000_000)));
+        assert_eq!(last_change(&format!("{LAST_CHANGE_METRIC} 7")), Some(Duration::from_secs(7)));
+        for value in ["NaN", "-1", "+Inf", ""] {
+            assert_eq!(last_change(&format!("{LAST_CHANGE_METRIC} {value}")), None);
+        }
     }
 
     #[test]

@@ -1,6 +1,9 @@
 //! Options of the avoidance of lost nodes.
 
+use std::collections::BTreeSet;
+use types::address::is_dns_label;
 use types::define_settings;
+use types::kubernetes::ServiceKey;
 use types::settings::parse_go_bool;
 
 define_settings! {
@@ -11,5 +14,39 @@ define_settings! {
             kind: Bool, default: "true", since: "0.4.0", parser: parse_go_bool,
             help: "Ping the other nodes, and send no new connections to the pods of one that stops answering. Applies to Services with externalTrafficPolicy Cluster, with kube-proxy in mode iptables or nftables.",
         }
+        AVOID_LOST_BACKENDS: BTreeSet<ServiceKey> {
+            flag: "avoidLostBackends", variable: "svc_avoid_lost_backends",
+            since: "0.5.0", parser: parse_services,
+            value_name: "SERVICES",
+            help: "Services of ingress controllers, comma-separated, such as traefik/traefik. A new TCP connection from one of their pods to a pod on a lost node goes to another pod of the same Service.",
+        }
     ];
+}
+
+fn parse_services(text: &str) -> Result<BTreeSet<ServiceKey>, String> {
+    let elements = text.split(',').map(str::trim).filter(|element| !element.is_empty());
+    elements.map(parse_service).collect()
+}
+
+fn parse_service(text: &str) -> Result<ServiceKey, String> {
+    match text.split_once('/') {
+        Some((namespace, name)) if is_dns_label(namespace) && is_dns_label(name) => {
+            Ok(ServiceKey::new(namespace, name))
+        }
+        _ => Err(format!("{text:?} is not NAMESPACE/NAME of a Service, such as traefik/traefik")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn controllers_need_their_namespace() {
+        let expected = [ServiceKey::new("a", "b"), ServiceKey::new("c", "d")].into();
+        assert_eq!(parse_services(" a/b, c/d,"), Ok(expected));
+        for text in ["true", "traefik", "a/b/c", "a/", "a/b c/d"] {
+            assert!(parse_services(text).unwrap_err().contains("NAMESPACE/NAME"), "{text}");
+        }
+    }
 }

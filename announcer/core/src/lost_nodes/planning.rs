@@ -1,55 +1,51 @@
-//! Lost nodes in the plan: which nodes are pinged, and which endpoints are left to each port of a Service.
+//! Lost nodes in the plan: which nodes are pinged, and the endpoints of the Services that a suspect node has a part in.
 
+use crate::health::access::CheckResult;
+use crate::health::cluster_link;
+use crate::lost_nodes::backends::{BackendServices, Backends, Controllers};
+use crate::lost_nodes::choice::{Locality, PortEndpoint, port_endpoints};
 use crate::lost_nodes::detector::Targets;
 use crate::lost_nodes::report::OffReason;
+use crate::lost_nodes::table::MAX_RULES_PER_SERVICE;
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
 use crate::model::state::State;
 use crate::model::state::cluster::Cluster;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
-use types::kubernetes::{NodeName, Protocol, Service, ServiceKey, ServicePort, TrafficPolicy};
+use types::address::Family;
+use types::kubernetes::{Protocol, Service, ServiceKey, ServicePort, TrafficPolicy};
 use types::lost_nodes::PortName;
 
 /// Limit of Nodes. Each pings all others, and in a larger cluster they are not always watched.
 const MAX_NODES: usize = 100;
-/// Limit of the rules of one Service, so that it cannot delay those of the others.
-const MAX_RULES_PER_SERVICE: usize = 8_192;
 
-/// The Services with endpoints on lost nodes.
+/// The LoadBalancer Services with endpoints on suspect nodes.
 pub type AffectedServices = BTreeMap<ServiceKey, Arc<AffectedService>>;
 
-/// The part of the plan; empty while no node is lost.
+/// The part of the plan.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LostNodesPlan {
     /// All nodes plan the same ones, so that the rules are there wherever traffic enters.
     pub services: Arc<AffectedServices>,
+    /// The Services of any type with endpoints on suspect nodes, if an ingress controller runs here.
+    pub backends: Arc<BackendServices>,
+    /// The ingress controllers that the settings name.
+    pub controllers: Controllers,
+    /// Where this node is.
+    pub locality: Locality,
     /// This node writes the Events for all.
     pub writes_events: bool,
 }
 
-/// A Service with endpoints on lost nodes, and on others.
+/// A Service with endpoints on suspect nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AffectedService {
-    /// The lost nodes on which Kubernetes still lists a ready endpoint.
-    pub listed_nodes: BTreeSet<NodeName>,
-    /// Its ports on each address.
-    pub ports: PortRules,
-}
-
-/// Rules by VIP and port.
-pub type PortRules = BTreeMap<(IpAddr, ServicePort), PortRule>;
-
-/// Where new connections to one port of one VIP go.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct PortRule {
-    /// The ready endpoints on other nodes; at least one.
-    pub live: BTreeSet<SocketAddr>,
-    /// The endpoints on lost nodes, ready or not: kube-proxy may learn of a change later than this process.
-    pub lost: BTreeSet<SocketAddr>,
-    /// The clients that it applies to; `None`: all. The others are left to kube-proxy.
+    /// The endpoints of its ports on each address.
+    pub ports: BTreeMap<(IpAddr, ServicePort), Vec<PortEndpoint>>,
+    /// The clients that it admits; `None`: all.
     pub source_ranges: Option<Vec<IpNet>>,
 }
 
@@ -65,7 +61,7 @@ pub fn ping_targets(state: &State, config: &Config) -> Result<Targets, OffReason
     if cluster.nodes().nth(MAX_NODES).is_some() {
         return Err(OffReason::ClusterSize);
     }
-    if !cluster.services().any(applies_to) {
+    if config.ingress_controllers.is_empty() && !cluster.services().any(applies_to) {
         return Err(OffReason::NoService);
     }
     let mut targets = Targets::new();
@@ -114,38 +110,55 @@ pub(crate) fn replace_services(
 /// Returns the part of the plan. The owner of the default group writes the Events, so that there is one for each loss.
 pub(crate) fn complete(
     services: &Arc<AffectedServices>,
+    backends: &Backends,
     owns_default_group: bool,
+    state: &State,
+    config: &Config,
 ) -> LostNodesPlan {
-    LostNodesPlan {
-        services: Arc::clone(services),
-        writes_events: owns_default_group && !services.is_empty(),
+    let controllers = backends.controllers(state, config);
+    let mut plan = LostNodesPlan { controllers, ..LostNodesPlan::default() };
+    if state.cluster.suspect_nodes().is_empty() {
+        return plan;
     }
+    plan.services = Arc::clone(services);
+    if !plan.controllers.local_endpoints.is_empty() {
+        plan.backends = backends.affected();
+    }
+    plan.locality = Locality::of(&config.node, &state.cluster);
+    // Without carrier the silence of another node is the fault of this one.
+    plan.writes_events =
+        owns_default_group && cluster_link::check(state, config) == CheckResult::Passed;
+    plan
 }
 
 fn plan_service(eligible: &EligibleService<'_>, cluster: &Cluster) -> Option<AffectedService> {
     let service = eligible.service;
     if !applies_to(service)
-        || !cluster.has_endpoint_on(&service.key, cluster.lost_nodes())
+        || !cluster.has_endpoint_on(&service.key, cluster.suspect_nodes())
         || max_rule_count(eligible, cluster) > MAX_RULES_PER_SERVICE
     {
         return None;
     }
-    let mut affected = AffectedService::default();
-    // kube-proxy serves the addresses in the status that have the mode VIP.
+    let mut ports = BTreeMap::new();
     for ingress in &service.ingress {
-        if !ingress.is_vip || !eligible.vips().any(|vip| vip.ip() == ingress.ip) {
+        let family = Family::of(ingress.ip);
+        // kube-proxy serves the addresses in the status that have the mode VIP and a family of the Service.
+        let is_served = ingress.is_vip && service.families.contains(&family);
+        if !is_served || !eligible.vips().any(|vip| vip.ip() == ingress.ip) {
             continue;
         }
         for (index, port) in service.ports.iter().enumerate() {
             if port.protocol != Protocol::Sctp {
-                affected.add_port(service, ingress.ip, *port, port_name(service, index), cluster);
+                let name = port_name(service, index);
+                let endpoints = port_endpoints(&service.key, name, port.protocol, family, cluster);
+                ports.insert((ingress.ip, *port), endpoints);
             }
         }
     }
-    if affected.ports.is_empty() {
+    if ports.is_empty() {
         return None;
     }
-    Some(affected)
+    Some(AffectedService { ports, source_ranges: source_ranges(service).map(<[_]>::to_vec) })
 }
 
 fn max_rule_count(eligible: &EligibleService<'_>, cluster: &Cluster) -> usize {
@@ -163,52 +176,4 @@ fn source_ranges(service: &Service) -> Option<&[IpNet]> {
 fn port_name(service: &Service, index: usize) -> PortName {
     let Some(options) = &service.options.lost_nodes else { return PortName::default() };
     options.port_names.get(index).copied().unwrap_or_default()
-}
-
-impl AffectedService {
-    /// Adds the rule for a port of `vip`, if that has both lost and live endpoints.
-    fn add_port(
-        &mut self,
-        service: &Service,
-        vip: IpAddr,
-        port: ServicePort,
-        name: PortName,
-        cluster: &Cluster,
-    ) {
-        let mut rule = PortRule::default();
-        let mut listed_nodes = BTreeSet::new();
-        for slice in cluster.endpoint_slices(&service.key) {
-            // A named target port may have another number in each slice.
-            let mut ports = slice.addresses.ports.iter();
-            let found =
-                ports.find(|known| known.name == name && known.target.protocol == port.protocol);
-            let Some(found) = found else { continue };
-            for endpoint in
-                slice.endpoints().filter(|endpoint| endpoint.ip.is_ipv4() == vip.is_ipv4())
-            {
-                let address = SocketAddr::new(endpoint.ip, found.target.port);
-                let lost_node =
-                    cluster.lost_nodes().iter().find(|node| endpoint.node == Some(&node.0));
-                if lost_node.is_some() {
-                    rule.lost.insert(address);
-                }
-                if !endpoint.is_ready {
-                    continue;
-                }
-                match lost_node {
-                    Some(node) => listed_nodes.insert(node.clone()),
-                    None => rule.live.insert(address),
-                };
-            }
-        }
-        if rule.lost.is_empty() || rule.live.is_empty() {
-            return;
-        }
-        if let Some(ranges) = source_ranges(service) {
-            let of_family = ranges.iter().filter(|range| range.addr().is_ipv4() == vip.is_ipv4());
-            rule.source_ranges = Some(of_family.copied().collect());
-        }
-        self.listed_nodes.extend(listed_nodes);
-        self.ports.insert((vip, port), rule);
-    }
 }

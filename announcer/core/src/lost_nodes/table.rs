@@ -17,17 +17,20 @@
 //!   }
 //! ```
 //!
+//! A redirect has the same form: the address of the lost pod stands for the VIP, and the controller's pods for the source ranges.
+//!
 //! A packet leaves it with the mark and a destination that kube-proxy could have given it, so later rules treat both alike. One that
 //! matches nothing goes on to kube-proxy. The elements of `vips` expire, so the rules end with the process.
 
-use crate::lost_nodes::planning::{PortRule, PortRules};
 use crate::wire::nftables::rule::{META_L4PROTO, META_MARK, Rule, TH_DPORT, daddr};
 use crate::wire::nftables::uapi::NF_INET_PRE_ROUTING;
 use crate::wire::nftables::{Batch, Element, ElementLifetime, KeyType, Set, protocol_number};
-use std::net::IpAddr;
+use ipnet::IpNet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use types::address::Family;
-use types::kubernetes::Protocol;
+use types::kubernetes::{Protocol, ServicePort};
 
 /// Time between two renewals. It is long because iptables reads all its rules anew after each transaction.
 pub const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
@@ -37,7 +40,34 @@ const LIFETIME: Duration = Duration::from_secs(15);
 const NAT_PRIORITY: i32 = -105;
 /// Limit of the rules or elements in a transaction, which has to fit into the socket buffer.
 const MAX_BATCH_LEN: usize = 200;
+/// Limit of the rules of one Service, so that it cannot delay those of the others.
+pub(crate) const MAX_RULES_PER_SERVICE: usize = 8_192;
 const VIPS: &str = "vips";
+
+/// Rules by destination address and port.
+pub type PortRules = BTreeMap<(IpAddr, ServicePort), PortRule>;
+
+/// Where new connections to one port of one address go.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PortRule {
+    /// Whose address it is.
+    pub kind: RuleKind,
+    /// The endpoints that get them; at least one.
+    pub live: BTreeSet<SocketAddr>,
+    /// The endpoints that would get them without this rule, and are lost.
+    pub lost: BTreeSet<SocketAddr>,
+    /// The clients that it applies to; `None`: all. The others are left to kube-proxy.
+    pub source_ranges: Option<Vec<IpNet>>,
+}
+
+/// Whose address a rule is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RuleKind {
+    /// That of a LoadBalancer Service. Connections are masqueraded, as by kube-proxy.
+    LoadBalancer,
+    /// That of a lost pod. The controller keeps its address, so network policies see who connects.
+    Redirect,
+}
 
 /// Returns the transactions that fill `table` with the `rules` of `family`. Packets pass it only after the last one.
 #[must_use]
@@ -105,7 +135,10 @@ fn endpoint_rules(rule: &PortRule, protocol: Protocol, mark: u32) -> Vec<Rule> {
         if left > 1 {
             choice = choice.one_in(left);
         }
-        rules.push(choice.set_bits(META_MARK, mark, mark).dnat_to(*endpoint));
+        if rule.kind == RuleKind::LoadBalancer {
+            choice = choice.set_bits(META_MARK, mark, mark);
+        }
+        rules.push(choice.dnat_to(*endpoint));
     }
     rules
 }

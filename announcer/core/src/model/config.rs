@@ -78,6 +78,8 @@ pub struct Config {
     pub dsr: bool,
     /// The pods of a lost node get no new connections (`svc_avoid_lost_nodes`).
     pub avoid_lost_nodes: bool,
+    /// The Services of the ingress controllers whose connections avoid them, too (`svc_avoid_lost_backends`).
+    pub ingress_controllers: BTreeSet<ObjectKey>,
     /// Settings of egress.
     pub egress: EgressConfig,
     /// VLANs that Services may ask for, beside those of pools (`svc_vlans`).
@@ -120,6 +122,7 @@ impl Config {
             keep_connections: true,
             dsr: false,
             avoid_lost_nodes: true,
+            ingress_controllers: BTreeSet::new(),
             egress: EgressConfig::default(),
             service_vlans: BTreeSet::new(),
             gateway_mark_mask: 0x1070,

@@ -21,7 +21,9 @@ pub struct HeardMembers {
     pub service_candidates: BTreeSet<GroupId>,
     /// Nodes of live members that announce the Services of this cluster.
     pub nodes: BTreeSet<NodeName>,
-    /// Where they are heard. [`Self::merge`] sets it, because an election does not know the name of its interface.
+    /// Those of them whose process is not shutting down.
+    pub running_nodes: BTreeSet<NodeName>,
+    /// Where `nodes` are heard. [`Self::merge`] sets it, because an election does not know the name of its interface.
     pub interfaces_by_node: HeardNodes,
     /// A member that announces them does not know egress. Also a silent one: its kernel may answer while it restarts.
     pub has_member_without_egress: bool,
@@ -51,6 +53,7 @@ impl HeardMembers {
             merged.owned_groups.extend(&heard.owned_groups);
             merged.service_candidates.extend(&heard.service_candidates);
             merged.nodes.extend(heard.nodes.iter().cloned());
+            merged.running_nodes.extend(heard.running_nodes.iter().cloned());
             merged.has_member_without_egress |= heard.has_member_without_egress;
             merged.restarting_owners.extend(heard.restarting_owners.clone());
             merged.address_conflicts += heard.address_conflicts;

@@ -14,6 +14,15 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use types::address::{Family, MacAddress, Vip};
 
+/// Interface that Cilium has on every node.
+pub(crate) const CILIUM_INTERFACE: &str = "cilium_host";
+/// Network plugins that take packets in tc, before nftables, by an interface that they create.
+const BPF_PLUGINS: [(&str, &str); 2] =
+    [(CILIUM_INTERFACE, "Cilium"), ("bpfin.cali", "Calico in eBPF mode")];
+/// Network plugins that connect pods by Open vSwitch, in the same way.
+const OVS_PLUGINS: [(&str, &str); 3] =
+    [("antrea-gw0", "Antrea"), ("ovn0", "Kube-OVN"), ("ovn-k8s-mp0", "OVN-Kubernetes")];
+
 /// Gateways of the default routes, by interface.
 pub type GatewaysByInterface = BTreeMap<InterfaceName, BTreeSet<IpAddr>>;
 
@@ -237,6 +246,21 @@ impl HostNetwork {
     pub fn has_own_address(&self, ip: IpAddr) -> bool {
         let mut addresses = self.other_addresses.iter().chain(self.missing_addresses());
         addresses.any(|address| address.ip == ip && !address.may_be_vip())
+    }
+
+    /// Returns the name of the network plugin, if it takes packets in tc.
+    pub(crate) fn bpf_plugin(&self) -> Option<&'static str> {
+        self.find_plugin(&BPF_PLUGINS)
+    }
+
+    /// Returns the name of the network plugin, if packets between pods do not pass the nftables of this host.
+    pub(crate) fn plugin_beside_nftables(&self) -> Option<&'static str> {
+        self.bpf_plugin().or_else(|| self.find_plugin(&OVS_PLUGINS))
+    }
+
+    fn find_plugin(&self, plugins: &[(&str, &'static str)]) -> Option<&'static str> {
+        let exists = |name: &str| self.interface(&InterfaceName(name.to_owned())).is_some();
+        plugins.iter().find(|(interface, _)| exists(interface)).map(|(_, plugin)| *plugin)
     }
 
     /// Returns the first IPv4 address that is missing on `interface`.

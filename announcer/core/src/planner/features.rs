@@ -14,6 +14,7 @@ use crate::dsr::report::Problems;
 use crate::egress::plan::EgressPlan;
 use crate::egress::planning::{Changed, EgressState};
 use crate::egress::report::NodeReport;
+use crate::lost_nodes::backends::Backends;
 use crate::lost_nodes::planning::AffectedServices;
 use crate::model::affected::Affected;
 use crate::model::bgp_peer::NodePeers;
@@ -45,7 +46,7 @@ use types::address::{AddressRequest, AddressSource, InvalidVipError, MacAddress,
 use types::kubernetes::{Service, ServiceKey};
 use types::state_machine::Time;
 
-/// What a feature has found out: always its complete set.
+/// What a feature has found out: its complete set, unless it names one Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FeatureEvent {
     /// The DNS names of Services that were looked up, with their addresses.
@@ -68,6 +69,9 @@ pub enum FeatureEvent {
     BgpPasswords(PasswordFiles),
     /// Which owners restart, or which of their groups they do not serve any more.
     RestartCheck(RestartCheckEvent),
+    /// Whether a Service of any type exists, and a connection to one of its pods may go to another. Sent only if ingress
+    /// controllers are named.
+    Backend(ServiceKey, bool),
 }
 
 /// The state of each feature.
@@ -84,6 +88,7 @@ pub(super) struct Features {
     bgp_peers: DiscoveredPeers,
     bgp_passwords: Passwords,
     pub(super) restart_check: RestartCheckState,
+    pub(super) backends: Backends,
 }
 
 impl Features {
@@ -91,11 +96,12 @@ impl Features {
         let (names, dhcp) = (ServiceNames::new(config.dns_mode), DhcpServices::new(config));
         let mut features =
             Self { names, dhcp, vlans: ServiceVlans::new(config), ..Self::default() };
+        features.backends = Backends::new(config);
         features.apply_tenant_rules(cluster);
         features
     }
 
-    pub(super) fn apply(&mut self, event: FeatureEvent) -> Affected {
+    pub(super) fn apply(&mut self, event: FeatureEvent, cluster: &Cluster) -> Affected {
         match event {
             FeatureEvent::ServiceNames(resolved) => self.names.apply(resolved),
             FeatureEvent::Dhcp(statuses) => self.dhcp.apply(statuses),
@@ -115,6 +121,9 @@ impl Features {
             FeatureEvent::BgpPeers(peers) => self.bgp_peers.apply(peers),
             FeatureEvent::BgpPasswords(files) => self.bgp_passwords.apply(files),
             FeatureEvent::RestartCheck(event) => self.restart_check.apply(event),
+            FeatureEvent::Backend(key, allows_redirects) => {
+                self.backends.update_service(key, allows_redirects, cluster)
+            }
         }
     }
 
@@ -299,7 +308,10 @@ impl Features {
         plan.networks.has_egress = !plan.egress.addresses.is_empty();
         plan.lost_nodes = lost_nodes::planning::complete(
             &services.features.lost_nodes,
+            &self.backends,
             services.owns_default_group,
+            state,
+            config,
         );
         let advertised = services.features.routes.with_control_plane(routed, config);
         (plan.routes, plan.draining_routes) = (advertised.routes, advertised.draining);

@@ -72,7 +72,7 @@ impl PlannerState {
                 self.common.peer_vip_health = health;
                 return Affected::NODE;
             }
-            Event::Feature(event) => self.features.apply(event),
+            Event::Feature(event) => self.features.apply(event, &self.common.cluster),
             Event::ControlPlaneAddressesResolved(vips) => {
                 self.common.configured_control_plane = Some(vips);
                 Affected::Everything
@@ -137,7 +137,9 @@ impl PlannerState {
         }
         let cluster = &mut self.common.cluster;
         let service = event.service_key().cloned();
+        let backends = self.features.backends.changed_by(&event, cluster);
         let affected = cluster.apply(event);
+        let affected = affected.and(self.features.backends.update(backends, cluster));
         match service.filter(|_| affected != Affected::Nothing) {
             Some(key) => affected.and(self.features.update_service(&key, cluster.service(&key))),
             None => affected,

@@ -53,6 +53,7 @@ const CTA_PROTOINFO_TCP_FLAGS_REPLY: u16 = 5;
 const CTA_NAT_V4_MINIP: u16 = 1;
 const CTA_NAT_PROTO: u16 = 3;
 const CTA_PROTONAT_PORT_MIN: u16 = 1;
+const IPS_SEEN_REPLY: u32 = 0b10;
 /// `IPS_SEEN_REPLY`, `IPS_ASSURED` and `IPS_CONFIRMED`. The kernel sets the other bits itself.
 const COPIED_STATUS: u32 = 0b1110;
 /// `IP_CT_TCP_FLAG_BE_LIBERAL`, as value and as mask.
@@ -109,6 +110,19 @@ impl ConntrackEntry {
             state: EntryState::default(),
             id_attributes: Attributes::default(),
         }
+    }
+
+    /// Returns this entry after a reply.
+    #[cfg(test)]
+    pub(crate) const fn answered(mut self) -> Self {
+        self.state.status |= IPS_SEEN_REPLY;
+        self
+    }
+
+    /// Returns whether any packet has come back.
+    #[must_use]
+    pub const fn is_answered(&self) -> bool {
+        self.state.status & IPS_SEEN_REPLY != 0
     }
 
     /// Returns `port` with the protocol of this entry, if a Service could have that.

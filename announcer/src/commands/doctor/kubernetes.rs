@@ -6,7 +6,8 @@ use crate::dns;
 use crate::k8s::cluster_id::ClusterIdTask;
 use crate::k8s::nodes::{NodeNeeds, NodeScope};
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
-use crate::k8s::watch::cluster_watches;
+use crate::k8s::view::ViewState;
+use crate::k8s::watch::{WatchOutputs, cluster_watches};
 use crate::net::addresses::AddressMark;
 use crate::net::link_monitor::{LinkMonitorMetrics, run_link_monitor};
 use crate::standalone::report_peers_and_vips;
@@ -102,7 +103,7 @@ pub(super) async fn read_cluster(
             },
             unwatched,
             cluster_id,
-            &events_tx,
+            WatchOutputs { events_tx: events_tx.clone(), view: ViewState::default() },
         ));
     } else {
         let config_rx = watch::channel(Arc::new(daemon_config.clone())).1;

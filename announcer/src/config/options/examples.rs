@@ -17,7 +17,7 @@ const PREREQUISITES: [(&str, &str); 10] = [
 ];
 
 /// Values by option name; of switches only those that are on by default.
-const EXAMPLE_VALUES: [(&str, &str); 79] = [
+const EXAMPLE_VALUES: [(&str, &str); 80] = [
     ("address", "192.0.2.40"),
     ("dnsMode", "dual"),
     ("port", "7443"),
@@ -55,6 +55,7 @@ const EXAMPLE_VALUES: [(&str, &str); 79] = [
     ("keepConnections", "false"),
     ("servicesDSR", "true"),
     ("avoidLostNodes", "false"),
+    ("avoidLostBackends", "traefik/traefik"),
     ("egress_podcidr", "10.244.0.0/16"),
     ("egress_servicecidr", "10.43.0.0/16"),
     ("log", "4"),

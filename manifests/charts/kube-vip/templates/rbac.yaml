@@ -28,7 +28,7 @@ rules:
 - apiGroups: [""]
   resources: [services/status]
   verbs: [patch]
-- apiGroups: [""]   # egress: whose the addresses in EndpointSlices are
+- apiGroups: [""]   # egress, lost backends: whose the addresses in EndpointSlices are
   resources: [pods]
   verbs: [list, watch]
 - apiGroups: [networking.k8s.io]   # egress: the network of cluster IPs

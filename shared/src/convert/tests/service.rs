@@ -300,6 +300,7 @@ fn slice_keeps_serving_nodes_and_endpoint_count() {
                 .into(),
             other_nodes: ["n3".to_owned()].into(),
             ports: [EndpointPort { name: PortName::default(), target: tcp(8080) }].into(),
+            details: Box::default(),
         },
     };
     assert_eq!(expected.endpoints().last().unwrap().node.unwrap(), "n3");

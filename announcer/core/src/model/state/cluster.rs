@@ -64,8 +64,8 @@ pub enum ClusterEvent {
     HeardNodesChanged(HeardNodes),
     /// Whether one of them is of a version without egress, which would announce such a Service in another group.
     NodeWithoutEgressHeard(bool),
-    /// Complete set of the nodes whose kernels have stopped answering.
-    LostNodesChanged(BTreeSet<NodeName>),
+    /// Complete set of the nodes whose pods may be gone: they are silent, have just come back, or their kube-vip has stopped.
+    SuspectNodesChanged(BTreeSet<NodeName>),
     /// The ConfigMap with the pools is being read. Sent before [`Self::ServicesSynced`], so that plans wait for the answer.
     PoolsRequested,
     /// The `data` of that ConfigMap; `None`: it does not exist.
@@ -134,7 +134,7 @@ pub struct Cluster {
     heard_nodes: HeardNodes,
     /// Those, and Nodes whose hellos have arrived earlier. A node whose process restarts is silent, and goes on serving.
     once_heard_nodes: HeardNodes,
-    lost_nodes: BTreeSet<NodeName>,
+    suspect_nodes: BTreeSet<NodeName>,
     /// [`ClusterEvent::NodeWithoutEgressHeard`].
     pub(crate) has_node_without_egress: bool,
     pub(crate) addresses: ClusterAddresses,
@@ -175,7 +175,7 @@ impl Default for Cluster {
             awaits_subnets: false,
             heard_nodes: HeardNodes::new(),
             once_heard_nodes: HeardNodes::new(),
-            lost_nodes: BTreeSet::new(),
+            suspect_nodes: BTreeSet::new(),
             has_node_without_egress: false,
             addresses: ClusterAddresses::default(),
             tenant_rules: TenantRules::Off,
@@ -290,7 +290,7 @@ impl Cluster {
                     Affected::services(affected.map(|service| service.key.clone()))
                 })
             }
-            ClusterEvent::LostNodesChanged(nodes) => self.set_lost_nodes(nodes),
+            ClusterEvent::SuspectNodesChanged(nodes) => self.set_suspect_nodes(nodes),
             ClusterEvent::PoolsChanged(data) => self.update_pools(data.as_ref()),
             ClusterEvent::PoolsRequested => self.wait_for_pools(),
             ClusterEvent::PoolsForbidden => self.forbid_pools(),
@@ -455,13 +455,13 @@ impl Cluster {
         }
     }
 
-    fn set_lost_nodes(&mut self, nodes: BTreeSet<NodeName>) -> Affected {
+    fn set_suspect_nodes(&mut self, nodes: BTreeSet<NodeName>) -> Affected {
         let changed: BTreeSet<NodeName> =
-            self.lost_nodes.symmetric_difference(&nodes).cloned().collect();
+            self.suspect_nodes.symmetric_difference(&nodes).cloned().collect();
         if changed.is_empty() {
             return Affected::Nothing;
         }
-        self.lost_nodes = nodes;
+        self.suspect_nodes = nodes;
         let affected = self.services.keys().filter(|key| self.has_endpoint_on(key, &changed));
         Affected::services(affected.cloned())
     }
@@ -483,7 +483,7 @@ impl Cluster {
             let slice = slice.filter(|slice| slice.service == service.key);
             let follows_endpoints = service.wants_dsr(self.dsr_by_default)
                 || service.wants_egress()
-                || !self.lost_nodes.is_empty();
+                || !self.suspect_nodes.is_empty();
             follows_endpoints
                 && self.endpoint_slices(&service.key).find(|known| known.key == *key) != slice
                 || self.endpoint_slices.changes_announcers(service, key, slice)
@@ -564,6 +564,16 @@ impl Cluster {
         self.endpoint_slices.by_service(service)
     }
 
+    /// Returns the keys of all Services that have EndpointSlices, whatever their type is.
+    pub(crate) fn services_with_slices(&self) -> impl Iterator<Item = &ServiceKey> {
+        self.endpoint_slices.services()
+    }
+
+    /// Returns the Service of the EndpointSlice `slice`.
+    pub(crate) fn service_of_slice(&self, slice: &ObjectKey) -> Option<&ServiceKey> {
+        self.endpoint_slices.service_of.get(slice)
+    }
+
     /// Returns the nodes with ready endpoints of `service`, and their number. A pod has one for each family.
     pub(crate) fn ready_endpoints(&self, service: &ServiceKey) -> BTreeMap<NodeName, u16> {
         let mut counts: BTreeMap<NodeName, u16> = BTreeMap::new();
@@ -583,9 +593,9 @@ impl Cluster {
         })
     }
 
-    /// Returns the nodes whose kernels have stopped answering.
-    pub(crate) const fn lost_nodes(&self) -> &BTreeSet<NodeName> {
-        &self.lost_nodes
+    /// Returns the nodes of [`ClusterEvent::SuspectNodesChanged`].
+    pub(crate) const fn suspect_nodes(&self) -> &BTreeSet<NodeName> {
+        &self.suspect_nodes
     }
 
     /// Returns `true` if EndpointSlices cannot be read. Endpoints are then ignored, everything else works as usual.

@@ -34,6 +34,11 @@ impl EndpointSliceIndex {
         }
     }
 
+    /// Returns the Services that have slices.
+    pub(super) fn services(&self) -> impl Iterator<Item = &ServiceKey> {
+        self.by_service.keys()
+    }
+
     /// Returns the slices of `service`.
     pub(super) fn by_service(&self, service: &ServiceKey) -> impl Iterator<Item = &EndpointSlice> {
         self.by_service.get(service).into_iter().flatten()

@@ -33,6 +33,7 @@ fn slice(service: &Service, protocol: Protocol, on_owner: &[(&str, bool)]) -> Ev
             entries: entries.into(),
             other_nodes: Box::default(),
             ports: [port].into(),
+            details: Box::default(),
         },
     }))
 }

@@ -131,6 +131,7 @@ pub(crate) fn subject(event: &Event) -> Subject {
             FeatureEvent::Egress(_) => Subject::Egress,
             FeatureEvent::Cloud(_) => Subject::CloudAssignments,
             FeatureEvent::PoolNetworks(_) => Subject::PoolNetworks,
+            FeatureEvent::Backend(key, _) => Subject::Service(key.clone()),
             FeatureEvent::RestartCheck(_) => Subject::RestartChecks,
             FeatureEvent::BgpPeers(_) | FeatureEvent::BgpPasswords(_) => Subject::Peers,
         },
@@ -155,7 +156,7 @@ fn cluster_subject(event: &ClusterEvent) -> Option<Subject> {
         }
         ClusterEvent::NodeWithoutEgressHeard(_) => Subject::NodeWithoutEgress,
         ClusterEvent::HeardNodesChanged(_) => Subject::HeardNodes,
-        ClusterEvent::LostNodesChanged(_) => Subject::LostNodes,
+        ClusterEvent::SuspectNodesChanged(_) => Subject::LostNodes,
         ClusterEvent::PoolsChanged(_)
         | ClusterEvent::PoolsRequested
         | ClusterEvent::PoolsForbidden => Subject::TenantPools,
@@ -486,6 +487,7 @@ fn slice() -> impl Strategy<Value = EndpointSlice> {
                     .collect(),
                 other_nodes: ["n3".to_owned()].into(),
                 ports: Box::default(),
+                details: Box::default(),
             },
         }
     })
