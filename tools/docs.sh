@@ -22,10 +22,11 @@ examples_page() {
   done < <(find examples -type f ! -name README.md -printf '%P\n' | LC_ALL=C sort)
 }
 
-# docs/README.md is the table of contents. Its links are relative to docs/, those of the site to the top.
+# The manual and the book for contributors each have a table of contents. Its links are relative to its folder, those of the site to the top.
 summary() {
   printf '# Summary\n\n[Overview](index.md)\n[Contents](docs/README.md)\n'
   sed -E '/^(## |\s*- )/!d; s/^## (.*)/\n# \1\n/; s/\]\(/](docs\//; s/docs\/\.\.\///' docs/README.md
+  sed -E '/^(## |\s*- )/!d; s/^## (.*)/\n# \1\n/; s/\]\(/](docs\/development\//; s/development\/\.\.\///; s/docs\/\.\.\///' docs/development/README.md
 }
 
 mkdir -p "$WORK/src/examples"
