@@ -324,8 +324,13 @@ impl Detector {
     }
 
     fn suspect(&mut self, now: Time, node: &NodeName) {
-        self.heard_since.remove(node);
+        let heard_since = self.heard_since.remove(node);
         if let Some(target) = self.targets.iter_mut().find(|target| target.name == *node) {
+            // A process that has started since the loss ends the boot by its stop. The node may be
+            // shutting down again, so its endpoints that have answered need new handshakes.
+            if heard_since.is_some_and(|since| since > target.lost_at) {
+                target.returned_until = None;
+            }
             target.max_unanswered = MAX_UNANSWERED_WITHOUT_HELLOS;
             target.has_stopped_hellos = true;
             target.suspect_until = Some(now + SUSPECT_TIME);
@@ -620,6 +625,22 @@ mod tests {
         assert_eq!(simulation.result.suspects[&name(3)], Suspicion::Recovered);
         simulation.run(2_000, &[]);
         assert!(simulation.result.suspects.is_empty());
+    }
+
+    #[test]
+    fn second_reboot_within_a_minute_is_noticed_by_the_stop_of_the_process() {
+        let mut simulation = Simulation::new(3);
+        simulation.input(Input::HellosResumed(name(3)));
+        simulation.run(3_000, &[]);
+        simulation.input(Input::HellosStopped(name(3)));
+        simulation.run(10_000, &[3]);
+        simulation.run(5_000, &[]);
+        simulation.input(Input::HellosResumed(name(3)));
+        simulation.run(20_000, &[]);
+        assert_eq!(simulation.result.suspects[&name(3)], Suspicion::Returned);
+        simulation.input(Input::HellosStopped(name(3)));
+        simulation.run(500, &[]);
+        assert_eq!(simulation.result.suspects[&name(3)], Suspicion::ProcessStopped);
     }
 
     #[test]
