@@ -70,7 +70,7 @@ async fn expose_egress(segment: &BareSegment) -> Result<TestService> {
     segment.expose_with("mail", &[EGRESS_VIP.into()], segment.nodes(), &change).await
 }
 
-/// Has the IDs that differ from cluster to cluster written as what they are made of, by docs/reference/dsr-protocol.md.
+/// Has the IDs that differ from cluster to cluster written as what they are made of, by docs/development/dsr-protocol.md.
 fn replace_ids(facts: &mut Facts, default_group: u64, services: &[(&str, Ipv4Addr)]) {
     let cluster = hash64(&[&default_group.to_be_bytes()[..], b"svc"].concat());
     facts.replace(&format!("{cluster:016x}"), "<hash of default group and instance>");

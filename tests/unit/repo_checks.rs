@@ -303,7 +303,7 @@ fn hello_diagram_in_the_manual_equals_the_one_in_the_code() -> Result<()> {
     let in_code = code.lines().filter_map(|line| line.strip_prefix("//! "));
     let drawn = |line: &&str| line.starts_with(['|', '+']);
     let in_code: Vec<_> = in_code.filter(drawn).collect();
-    let page = read(&root().join("docs/reference/hello-protocol.md"))?;
+    let page = read(&root().join("docs/development/hello-protocol.md"))?;
     let on_page: Vec<_> = page.lines().filter(drawn).collect();
     ensure!(in_code.len() > 20, "{} lines: the guard looks at the wrong place", in_code.len());
     assert_eq!(on_page, in_code);

@@ -3,7 +3,7 @@
 //! An owner sends a hello every interval. The next member in rank takes a VIP group over when its owner has been silent
 //! for three of the owner's own intervals and the owner's kernel does not answer either. Every takeover raises the
 //! epoch of the group, and the higher epoch wins where two owners meet. The Kubernetes API is not needed for any of
-//! this. States, timers and the rules that comments cite by number are in docs/reference/election.md.
+//! this. States, timers and the rules that comments cite by number are in docs/development/election.md.
 //!
 //! [`StateMachine::handle_input`] only records input; all decisions are made in [`StateMachine::handle_timeout`]. So a delayed process handles
 //! everything that is queued for it before it sends anything or takes over.

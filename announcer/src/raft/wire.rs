@@ -1,4 +1,4 @@
-//! Messages between raft peers (docs/reference/raft-protocol.md).
+//! Messages between raft peers (docs/development/raft-protocol.md).
 
 use crate::net::tls;
 use crate::raft::store::RaftTypes;

@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
 use tests::local::root;
 
-const PAGE: &str = "docs/reference/election.md";
+const PAGE: &str = "docs/development/election.md";
 
 /// Returns the code of the election, without its tests.
 fn code() -> Result<String> {

@@ -1,4 +1,4 @@
-//! Messages between nodes: DSR hellos, probes and their replies. The format is in docs/reference/dsr-protocol.md.
+//! Messages between nodes: DSR hellos, probes and their replies. The format is in docs/development/dsr-protocol.md.
 
 use crate::dsr::plan::MAX_ADDRESSES;
 use crate::model::forwarding_advert::NodeAddresses;

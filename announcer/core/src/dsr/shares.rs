@@ -1,5 +1,5 @@
 //! Which node gets a connection. The kernel hashes it to a bucket, and each bucket has one node, by rendezvous hashing: a node that
-//! comes or goes moves no bucket between the others. All versions have to agree on this (docs/reference/dsr-protocol.md).
+//! comes or goes moves no bucket between the others. All versions have to agree on this (docs/development/dsr-protocol.md).
 
 use crate::dsr::message::NodeId;
 use crate::model::forwarding_advert::VipBuckets;
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn buckets_are_those_of_the_reference_page() {
-        let page = include_str!("../../../../docs/reference/dsr-protocol.md");
+        let page = include_str!("../../../../docs/development/dsr-protocol.md");
         let first = holders(&[1, 2, 3])[..16].join(" ");
         assert!(page.contains(&first), "{first}");
     }

@@ -1,4 +1,4 @@
-//! The field "candidacies" of a hello (docs/reference/hello-protocol.md).
+//! The field "candidacies" of a hello (docs/development/hello-protocol.md).
 
 use crate::election::frame::ByteReader;
 use crate::model::hello::{Candidacy, GroupId};

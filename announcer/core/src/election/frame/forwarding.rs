@@ -1,4 +1,4 @@
-//! The field "forwarding" of a hello (docs/reference/hello-protocol.md).
+//! The field "forwarding" of a hello (docs/development/hello-protocol.md).
 
 use crate::election::frame::{ByteReader, DecodeHelloError};
 use crate::model::forwarding_advert::{ForwardingAdvert, NodeAddresses, VipBuckets};
