@@ -25,7 +25,8 @@ fn documented_metrics_annotations_and_events_match_recording() -> Result<()> {
         facts.add(format!("{metric} is a {}", row[1]));
         facts.extend(names(&row[2]).map(|label| format!("{metric} has {label}")));
     }
-    for row in rows("annotations.md")? {
+    // The recordings name the page that had the Events, too.
+    for row in [rows("annotations.md")?, rows("events.md")?].concat() {
         facts.extend(names(&row[0]).map(|name| format!("annotations.md has {name}")));
     }
     facts.settle()
