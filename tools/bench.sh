@@ -3,7 +3,8 @@
 # and starts only what these parts need. One that fails does not stop the others; the run ends with a list of all failures.
 #
 #   RESULTS            the folder for PART.log and PART.json (target/bench)
-#   RUNS               repetitions in the parts balancer (20), cables (20), lost-node, lost-many and reboot (10), and services (50)
+#   RUNS               repetitions in the parts balancer (20), cables (20), lost-node, lost-many and reboot (10), services (50),
+#                      and lost-metallb (5)
 #   KUBE_VIP_BIN_DIR   a folder with both programs, to be measured in the place of a new release build
 #   KUBE_VIP_IMAGES    the same with both images; without it they are made of the programs
 #   BENCH_TOOLS        a folder with the programs of `make tools`, which are then not built
@@ -38,7 +39,8 @@ switches        programs,servers,vm                   blocked ports, ARP inspect
 services        cluster                               Services one by one, and 1,000 at once
 dsr             cluster,speaker                       direct server return, beside MetalLB
 egress          cluster                               egress from the address of a Service
-lost-node       cluster,speaker                       new connections after the loss of a node with a pod, beside MetalLB
+lost-node       cluster                               new connections after the loss of a node with a pod, with each policy
+lost-metallb    cluster,speaker                       the same with MetalLB
 lost-many       cluster                               the same with 1,000 Services, without MetalLB
 lost-processor  programs,kubernetes                   avoidance of lost nodes on and off: processor time with 3 and 50 nodes
 lost-memory     programs,kubernetes                   the same: memory with 10,000 Services

@@ -1,33 +1,36 @@
 //! A default Service with a pod on each of three nodes: the time from a pulled cable until all new connections work.
 
 pub(crate) mod at_rest;
+pub(crate) mod metallb;
 mod speakers;
 
 use crate::bulk_create::{BulkServices, COUNT, Room};
 use crate::report::{Report, Table, Unit};
 use anyhow::{Result, bail, ensure};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use kube::api::{Api, ListParams};
 use serde_json::json;
-use speakers::Speakers;
+use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::time::Duration;
 use tests::cluster::pools::Pool;
+use tests::cluster::service::TestService;
 use tests::cluster::workspace::Workspace;
 use tests::cluster::{Cluster, LATER, wait};
 use tests::e2e_hosts::{NODES, ipv4};
 use tests::lan::Lan;
 use tests::lost_nodes::recovery::{PROOF_TIME, pull_cable};
-use tests::lost_nodes::{await_all_answering, await_pod_of_each_node};
+use tests::lost_nodes::{await_all_answering, await_pod_of_each_node, count_pods};
 use tests::segment::answering;
 use tests::stats::{percentile, written};
 
 const OUR_ADDRESS: IpAddr = ipv4(147);
-const THEIR_ADDRESS: IpAddr = ipv4(148);
 const DEFAULT_CABLES: usize = 10;
-/// MetalLB gets one cable for so many of ours, because each takes about a minute.
-const CABLES_PER_METALLB_CABLE: usize = 10;
 /// Longer than Kubernetes needs to notice the loss, so that the end of the rules is measured, too.
 const LONG_PROOF_TIME: Duration = Duration::from_secs(70);
+/// A kubelet that was cut off may take a minute to ask the API server again.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(120);
 const COLUMNS: [&str; 2] = ["worst", "median"];
 
 /// Whose cable is pulled. It is never that of n1, which runs the API server.
@@ -45,6 +48,14 @@ impl Lost {
         }
     }
 
+    /// Waits until one worker answers for `address`, and returns the node to be lost.
+    async fn choose(self, lan: &Lan, address: IpAddr) -> Result<&'static str> {
+        let node = wait::answer("one owner on a worker", LATER, || self.node(lan, address)).await?;
+        // The waits before a cut end with a ping, so every cut would come at the same point between two pings.
+        tokio::time::sleep(Duration::from_millis(RandomState::new().hash_one(node) % 500)).await;
+        Ok(node)
+    }
+
     async fn node(self, lan: &Lan, address: IpAddr) -> Result<&'static str> {
         let owners: Vec<String> = answering(lan, address).await?.into_iter().collect();
         let [owner] = owners.as_slice() else { bail!("{owners:?} answer for {address}") };
@@ -56,23 +67,55 @@ impl Lost {
     }
 }
 
-/// Measures one Service, with kube-vip and then with MetalLB.
+/// The `externalTrafficPolicy` of the Service.
+#[derive(Debug, Clone, Copy)]
+enum Policy {
+    Cluster,
+    Local,
+}
+
+impl Policy {
+    async fn apply(self, service: &TestService) -> Result<()> {
+        service.change(&json!({"spec": {"externalTrafficPolicy": format!("{self:?}")}})).await
+    }
+
+    /// Waits until the pods answer at `address` that get connections with this policy.
+    async fn await_pods(self, lan: &Lan, address: IpAddr) -> Result<()> {
+        if matches!(self, Self::Cluster) {
+            return await_pod_of_each_node(lan, address).await;
+        }
+        wait::answer("pages from the owner's pod alone", LATER, || async {
+            let pods = count_pods(lan, address).await?;
+            ensure!(pods == 1, "{pods} answer at {address}");
+            Ok(())
+        })
+        .await
+    }
+}
+
+/// Measures one Service with each policy.
 pub(crate) async fn measure(cluster: &Cluster, report: &mut Report) -> Result<()> {
     let cables = crate::runs(DEFAULT_CABLES)?;
-    let (workspace, _pool) = expose(cluster).await?;
+    let lan: &Lan = &cluster.bed;
+    let (service, _workspace, _pool) = expose(cluster).await?;
     let mut table =
         Table::new(format!("All new connections work after; cables: {cables}"), &COLUMNS);
-    for (lost, goal) in [(Lost::Owner, 0.4), (Lost::OtherNode, 1.0)] {
-        let values = measure_ours(&cluster.bed, lost, cables, PROOF_TIME).await?;
-        table.bounded_line(lost.label(), Unit::Seconds, &values, goal);
+    for policy in [Policy::Local, Policy::Cluster] {
+        policy.apply(&service).await?;
+        for (lost, goal) in [(Lost::Owner, 0.4), (Lost::OtherNode, 1.0)] {
+            let values = measure_ours(lan, policy, lost, cables, PROOF_TIME).await?;
+            table.bounded_line(
+                format!("{policy:?}: {}", lost.label()),
+                Unit::Seconds,
+                &values,
+                goal,
+            );
+        }
     }
-    let values = measure_ours(&cluster.bed, Lost::OtherNode, 1, LONG_PROOF_TIME).await?;
+    let values = measure_ours(lan, Policy::Cluster, Lost::OtherNode, 1, LONG_PROOF_TIME).await?;
     table.bounded_line("  once more, until Kubernetes has noticed it", Unit::Seconds, &values, 1.0);
     report.add(table);
-    await_pod_of_each_node(&cluster.bed, OUR_ADDRESS).await?;
-    drop(workspace);
-    report.add(measure_metallb(cables.div_ceil(CABLES_PER_METALLB_CABLE)).await?);
-    Ok(())
+    await_pod_of_each_node(lan, OUR_ADDRESS).await
 }
 
 /// Measures one Service while many others have a pod on each node, too. The rules of all take effect together.
@@ -84,7 +127,7 @@ pub(crate) async fn measure_many(cluster: &Cluster, report: &mut Report) -> Resu
     let title = format!("{COUNT} Services: all connections work after; cables: {cables}");
     let mut table = Table::new(title, &COLUMNS);
     for lost in [Lost::Owner, Lost::OtherNode] {
-        let values = measure_ours(&cluster.bed, lost, cables, PROOF_TIME).await?;
+        let values = measure_ours(&cluster.bed, Policy::Cluster, lost, cables, PROOF_TIME).await?;
         table.bounded_line(lost.label(), Unit::Seconds, &values, 2.0);
     }
     report.add(table);
@@ -102,16 +145,41 @@ async fn start_pods(cluster: &Cluster) -> Result<Workspace> {
     Ok(workspace)
 }
 
-async fn expose(cluster: &Cluster) -> Result<(Workspace, Pool)> {
+async fn expose(cluster: &Cluster) -> Result<(TestService, Workspace, Pool)> {
     let workspace = start_pods(cluster).await?;
     let pool =
         cluster.pool(&format!("cidr-{}", workspace.name), &format!("{OUR_ADDRESS}/32")).await?;
-    workspace.expose("web").await?.addresses_within(LATER).await?;
-    Ok((workspace, pool))
+    let service = workspace.expose("web").await?;
+    service.addresses_within(LATER).await?;
+    Ok((service, workspace, pool))
+}
+
+/// The nodes that have a ready endpoint of the Service `name`.
+async fn ready_nodes(workspace: &Workspace, name: &str) -> Result<BTreeSet<String>> {
+    let slices: Api<EndpointSlice> =
+        Api::namespaced(workspace.cluster.client.clone(), &workspace.name);
+    let selector = ListParams::default().labels(&format!("kubernetes.io/service-name={name}"));
+    let endpoints = slices.list(&selector).await?.into_iter().flat_map(|slice| slice.endpoints);
+    Ok(endpoints
+        .filter(|endpoint| endpoint.conditions.as_ref().is_some_and(|is| is.ready == Some(true)))
+        .filter_map(|endpoint| endpoint.node_name)
+        .collect())
+}
+
+/// Waits until the Service `name` has a ready endpoint on each node, and every kube-proxy knows of it.
+async fn await_endpoints(workspace: &Workspace, name: &str) -> Result<()> {
+    wait::answer(&format!("an endpoint of {name} on each node"), RETURN_TIMEOUT, || async {
+        let nodes = ready_nodes(workspace, name).await?;
+        ensure!(nodes.len() == NODES.len(), "only {nodes:?} have one");
+        Ok(())
+    })
+    .await?;
+    workspace.cluster.await_proxies().await
 }
 
 async fn measure_ours(
     lan: &Lan,
+    policy: Policy,
     lost: Lost,
     cables: usize,
     proof_time: Duration,
@@ -122,51 +190,19 @@ async fn measure_ours(
             await_all_answering(lan, node).await?;
         }
         lan.settled().await?;
-        times.push(measure_cable(lan, lost, OUR_ADDRESS, proof_time).await?);
+        policy.await_pods(lan, OUR_ADDRESS).await?;
+        let node = lost.choose(lan, OUR_ADDRESS).await?;
+        let (recovery, cable) = pull_cable(lan, node, OUR_ADDRESS, proof_time).await?;
+        cable.mend();
+        println!(
+            "{policy:?}: {} ({node}): {} connections failed in {}",
+            lost.label(),
+            recovery.failed,
+            written(recovery.after)
+        );
+        times.push(recovery.after);
     }
     Ok(worst_and_median(&times))
-}
-
-async fn measure_metallb(cables: usize) -> Result<Table> {
-    println!("\nMetalLB's speaker in the place of kube-vip");
-    let cluster = Cluster::without_programs().await?;
-    let workspace = start_pods(&cluster).await?;
-    let status = json!({"loadBalancer": {"ingress": [{"ip": THEIR_ADDRESS}]}});
-    workspace.expose("web").await?.change_status(&status).await?;
-    let mut speakers = Speakers::prepare(&cluster, THEIR_ADDRESS).await?;
-    let title = format!("MetalLB: all new connections work after; cables: {cables}");
-    let mut table = Table::new(title, &COLUMNS);
-    for lost in [Lost::Owner, Lost::OtherNode] {
-        let mut times = Vec::new();
-        for _ in 0..cables {
-            speakers.restart(&cluster.bed).await?;
-            times.push(measure_cable(&cluster.bed, lost, THEIR_ADDRESS, PROOF_TIME).await?);
-        }
-        table.line(lost.label(), Unit::Seconds, &worst_and_median(&times));
-    }
-    speakers.remove().await?;
-    Ok(table)
-}
-
-async fn measure_cable(
-    lan: &Lan,
-    lost: Lost,
-    address: IpAddr,
-    proof_time: Duration,
-) -> Result<Duration> {
-    await_pod_of_each_node(lan, address).await?;
-    let node = wait::answer("one owner on a worker", LATER, || lost.node(lan, address)).await?;
-    // The waits above end with a ping, so every cut would come at the same point between two pings.
-    tokio::time::sleep(Duration::from_millis(RandomState::new().hash_one(node) % 500)).await;
-    let (recovery, cable) = pull_cable(lan, node, address, proof_time).await?;
-    cable.mend();
-    println!(
-        "{} ({node}): {} connections failed in {}",
-        lost.label(),
-        recovery.failed,
-        written(recovery.after)
-    );
-    Ok(recovery.after)
 }
 
 fn worst_and_median(times: &[Duration]) -> [f64; 2] {
