@@ -4,7 +4,7 @@
 #
 #   RESULTS            the folder for PART.log and PART.json (target/bench)
 #   RUNS               repetitions in the parts balancer (20), cables (20), lost-node, lost-many and reboot (10), services (50),
-#                      and lost-metallb (5)
+#                      lost-metallb (5), lost-ingress and lost-reboot (3)
 #   KUBE_VIP_BIN_DIR   a folder with both programs, to be measured in the place of a new release build
 #   KUBE_VIP_IMAGES    the same with both images; without it they are made of the programs
 #   BENCH_TOOLS        a folder with the programs of `make tools`, which are then not built
@@ -42,6 +42,8 @@ egress          cluster                               egress from the address of
 lost-node       cluster                               new connections after the loss of a node with a pod, with each policy
 lost-metallb    cluster,speaker                       the same with MetalLB
 lost-many       cluster                               the same with 1,000 Services, without MetalLB
+lost-ingress    cluster,traefik                       requests through Traefik after the loss of a node with a pod of the backend
+lost-reboot     cluster                               new connections while a node with a pod crashes or reboots
 lost-processor  programs,kubernetes                   avoidance of lost nodes on and off: processor time with 3 and 50 nodes
 lost-memory     programs,kubernetes                   the same: memory with 10,000 Services
 planned         cluster,servers                       planned moves
@@ -106,6 +108,7 @@ provide() {
     vm) SKIP_IDLE=1 tests/platforms/vm.sh true ;;
     original) tools/program.sh kube-vip >/dev/null ;;
     speaker) tools/program.sh speaker >/dev/null ;;
+    traefik) tools/program.sh traefik >/dev/null ;;
     released) tests/released.sh last >/dev/null ;;
     valgrind) type -P valgrind >/dev/null || install_debs valgrind ;;
     *) die "nothing provides \"$1\"" ;;

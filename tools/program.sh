@@ -84,6 +84,7 @@ fetch() {
       fi
       ;;
     coredns) from_conda "$NEW" "coredns=$RELEASE" coredns || RELEASE=1.12.1 from_go github.com/coredns/coredns ;;
+    traefik) from_conda "$NEW" "traefik=$RELEASE" traefik ;;
     flannel) flannel_from_go ;;
     cilium) cilium_from_go ;;
     kine) kine_from_go ;;
@@ -108,6 +109,7 @@ case $NAME in
   prometheus) RELEASE=2.34.0 ;;
   promtool) RELEASE=debian ;;
   coredns) RELEASE=1.8.4 ;;
+  traefik) RELEASE=3.7.1 ;;
   flannel) RELEASE=0.28.11 ;;
   cilium) RELEASE=1.20.5 ;;
   kine) RELEASE=0.17.6 ;;

@@ -21,6 +21,7 @@
 #   load TAR...               give images (docker-archive) to all nodes
 #   kill NODE PROGRAM [SIG]   signal a program in the pods of a node; KILL if not said otherwise
 #   shutdown NODE | boot NODE send SIGTERM to all its processes, as a reboot does; start its services again
+#   crash NODE                kill all its processes and unplug its pods, as a power cut does; `boot` follows it, too
 #   apiserver stop|start [N]  end the API server, of n1 if not said otherwise; bring it back
 #   restart-apiserver         kill it and let the kubelet bring it back
 #   manifest NODE [FLAG...]   write kube-vip's static pod of that node anew; without flags as `up` does
@@ -175,6 +176,7 @@ main() {
     load) (($# >= 1)) || usage; load "$@" ;;
     kill) (($# >= 2)) || usage; kill_in "$@" ;;
     shutdown) takes $# 1; shut_down_node "$1" ;;
+    crash) takes $# 1; crash_node "$1" ;;
     boot) takes $# 1; boot_node "$1" ;;
     apiserver)
       case ${1:-} in

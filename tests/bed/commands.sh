@@ -41,6 +41,15 @@ shut_down_node() {
   in_node "$1" bash -c 'kill -TERM $(ps -eo pid=,comm= | awk "\$2 !~ /^(bash|sleep|ps|awk)\$/ { print \$1 }") 2>/dev/null || true'
 }
 
+# crash NODE: leaves what a kernel has that has just booted: no service, no container, and no link to a pod.
+crash_node() {
+  in_node "$1" touch /run/shutting-down
+  # shellcheck disable=SC2016 # for the shell on the node
+  in_node "$1" bash -c '
+    kill -KILL $(ps -eo pid=,comm=,args= | awk "\$2 !~ /^(bash|sleep|ps|awk)\$/ || \$NF == \"infinity\" { print \$1 }") 2>/dev/null
+    for link in /sys/class/net/veth*; do ip link delete "${link##*/}" 2>/dev/null || true; done'
+}
+
 boot_node() { in_node "$1" rm -f /run/shutting-down; }
 
 # The API server ends as in a crash, and the kubelet starts no other without the manifest.

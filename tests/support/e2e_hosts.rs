@@ -90,6 +90,17 @@ impl Bed {
         self.script(&["shutdown", node]).await?;
         Ok(shut_down)
     }
+
+    /// Kills all processes of `node`, and removes the links to its pods. Its kernel goes on, and its
+    /// services start again when the result is dropped.
+    ///
+    /// # Errors
+    /// The script fails.
+    pub async fn crash(&self, node: &str) -> Result<ShutDownNode> {
+        let crashed = ShutDownNode { script: self.script.clone(), node: node.to_owned() };
+        self.script(&["crash", node]).await?;
+        Ok(crashed)
+    }
 }
 
 fn variable(name: &str) -> Result<PathBuf> {

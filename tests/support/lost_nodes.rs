@@ -46,6 +46,23 @@ pub async fn await_avoided(lan: &Lan, node: &str, lost: &str) -> Result<()> {
     .await
 }
 
+/// Waits until `node` is ready to redirect the connections of a pod of an ingress controller.
+///
+/// # Errors
+/// It is not so in time.
+pub async fn await_controller_pod(lan: &Lan, node: &str) -> Result<()> {
+    wait::answer(&format!("{node} to know a pod of the controller"), LATER, || async {
+        let status = lan.status_of(node).await?.lost_nodes.context("no lostNodes")?;
+        let redirects = status.redirects.context("no redirects")?;
+        ensure!(
+            !redirects.controller_pods.is_empty() && redirects.problems.is_empty(),
+            "{redirects:?}"
+        );
+        Ok(())
+    })
+    .await
+}
+
 /// Runs `script` with `nft` on `node`, and returns its output.
 ///
 /// # Errors

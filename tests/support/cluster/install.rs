@@ -88,9 +88,17 @@ impl Cluster {
     /// # Errors
     /// As there.
     pub async fn with_slow_hellos() -> Result<Self> {
+        Self::with_setting("vip_hello_interval", SLOW_HELLO_INTERVAL).await
+    }
+
+    /// The same with one more variable in the environment of the announcers.
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn with_setting(name: &str, value: &str) -> Result<Self> {
         let shipped = manifest("announcer.yaml")?;
         let (head, tail) = shipped.split_once(" env:\n").context("announcer.yaml has no env")?;
-        let variable = format!("{{name: vip_hello_interval, value: {SLOW_HELLO_INTERVAL}}}");
+        let variable = format!("{{name: {name}, value: {value:?}}}");
         Self::with_announcer(&format!("{head} env:\n        - {variable}\n{tail}")).await
     }
 

@@ -1,13 +1,17 @@
 //! A default Service with a pod on each of three nodes: the time from a pulled cable until all new connections work.
 
 pub(crate) mod at_rest;
+pub(crate) mod ingress;
 pub(crate) mod metallb;
+pub(crate) mod reboot;
 mod speakers;
 
 use crate::bulk_create::{BulkServices, COUNT, Room};
 use crate::report::{Report, Table, Unit};
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::{Api, ListParams};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -31,6 +35,8 @@ const DEFAULT_CABLES: usize = 10;
 const LONG_PROOF_TIME: Duration = Duration::from_secs(70);
 /// A kubelet that was cut off may take a minute to ask the API server again.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(120);
+/// A kubelet renews its Lease every ten seconds.
+const MAX_HEARTBEAT_AGE: SignedDuration = SignedDuration::from_secs(11);
 const COLUMNS: [&str; 2] = ["worst", "median"];
 
 /// Whose cable is pulled. It is never that of n1, which runs the API server.
@@ -177,6 +183,31 @@ async fn await_endpoints(workspace: &Workspace, name: &str) -> Result<()> {
     workspace.cluster.await_proxies().await
 }
 
+/// The same, and until the announcers run and all kubelets report. Otherwise Kubernetes would add the next loss of a node to the
+/// last one, and notice it sooner.
+async fn await_rest(workspace: &Workspace, name: &str) -> Result<()> {
+    let cluster = &workspace.cluster;
+    let leases: Api<Lease> = Api::namespaced(cluster.client.clone(), "kube-node-lease");
+    wait::answer("a heartbeat of each kubelet", RETURN_TIMEOUT, || async {
+        for node in NODES {
+            let renewed = leases.get(node).await?.spec.and_then(|spec| spec.renew_time);
+            let age = Timestamp::now().duration_since(renewed.context("no renewal")?.0);
+            ensure!(age < MAX_HEARTBEAT_AGE, "that of {node} is {age:#} old");
+        }
+        Ok(())
+    })
+    .await?;
+    await_endpoints(workspace, name).await?;
+    cluster.await_announcers().await
+}
+
+async fn await_all_nodes_answering(lan: &Lan) -> Result<()> {
+    for node in NODES {
+        await_all_answering(lan, node).await?;
+    }
+    Ok(())
+}
+
 async fn measure_ours(
     lan: &Lan,
     policy: Policy,
@@ -186,8 +217,9 @@ async fn measure_ours(
 ) -> Result<[f64; 2]> {
     let mut times = Vec::new();
     for _ in 0..cables {
-        for node in NODES {
-            await_all_answering(lan, node).await?;
+        // With the policy Local no rules are needed, and so no pings are sent.
+        if matches!(policy, Policy::Cluster) {
+            await_all_nodes_answering(lan).await?;
         }
         lan.settled().await?;
         policy.await_pods(lan, OUR_ADDRESS).await?;
@@ -207,4 +239,15 @@ async fn measure_ours(
 
 fn worst_and_median(times: &[Duration]) -> [f64; 2] {
     [100, 50].map(|percent| Unit::Seconds.of(percentile(times, percent)))
+}
+
+fn worst_and_median_share(mut shares: Vec<f64>) -> [f64; 2] {
+    shares.sort_by(f64::total_cmp);
+    let median = shares.get(shares.len().saturating_sub(1) / 2);
+    [shares.last(), median].map(|share| share.copied().unwrap_or_default())
+}
+
+fn percent(part: usize, whole: usize) -> Result<f64> {
+    ensure!(whole > 0, "nothing was counted");
+    Ok(100.0 * f64::from(u32::try_from(part)?) / f64::from(u32::try_from(whole)?))
 }

@@ -80,6 +80,8 @@ async fn measure(part: &str, report: &mut Report) -> Result<()> {
         "services" => services(&Cluster::ready().await?, report).await,
         "lost-node" => lost_node::measure(&Cluster::ready().await?, report).await,
         "lost-metallb" => lost_node::metallb::measure(report).await,
+        "lost-ingress" => lost_node::ingress::measure(report).await,
+        "lost-reboot" => lost_node::reboot::measure(report).await,
         "lost-many" => lost_node::measure_many(&Cluster::ready().await?, report).await,
         "lost-processor" => lost_node::at_rest::measure_processor(report).await,
         "lost-memory" => lost_node::at_rest::measure_memory(report).await,
