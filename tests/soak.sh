@@ -197,10 +197,11 @@ run() {
       build images
       ALSO=(services::egress disruptive::lost_nodes)
       network_scenario BED_PROXY=iptables
-      ALSO=(services::egress)
+      ALSO=(services::egress disruptive::lost_nodes::controller)
       network_scenario BED_PROXY=iptables BED_NETWORK=flannel
-      ALSO=()
+      ALSO=(disruptive::lost_nodes::controller)
       network_scenario BED_PROXY=iptables BED_NETWORK=cilium
+      ALSO=()
       network_scenario BED_PROXY=none BED_NETWORK=cilium
       network_scenario BED_FAMILY=6
       booted_tests booted::
