@@ -10,6 +10,7 @@ use crate::bulk_create::{BulkServices, COUNT, Room};
 use crate::report::{Report, Table, Unit};
 use anyhow::{Context, Result, bail, ensure};
 use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::{Api, ListParams};
@@ -172,8 +173,27 @@ async fn ready_nodes(workspace: &Workspace, name: &str) -> Result<BTreeSet<Strin
         .collect())
 }
 
-/// Waits until the Service `name` has a ready endpoint on each node, and every kube-proxy knows of it.
+/// Waits until Kubernetes has forgotten earlier losses. An old heartbeat would make it notice the next one sooner. And it would never
+/// give up the pods of a node that is lost again before its Node was ready.
+async fn await_ready_nodes(cluster: &Cluster) -> Result<()> {
+    let leases: Api<Lease> = Api::namespaced(cluster.client.clone(), "kube-node-lease");
+    let nodes: Api<Node> = Api::all(cluster.client.clone());
+    wait::answer("ready Nodes with recent heartbeats", RETURN_TIMEOUT, || async {
+        for node in NODES {
+            let renewed = leases.get(node).await?.spec.and_then(|spec| spec.renew_time);
+            let age = Timestamp::now().duration_since(renewed.context("no renewal")?.0);
+            ensure!(age < MAX_HEARTBEAT_AGE, "that of {node} is {age:#} old");
+            let taints = nodes.get(node).await?.spec.and_then(|spec| spec.taints);
+            ensure!(taints.as_ref().is_none_or(Vec::is_empty), "{node} has {taints:?}");
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// Waits until the Nodes are ready, the Service `name` has a ready endpoint on each, and every kube-proxy knows of it.
 async fn await_endpoints(workspace: &Workspace, name: &str) -> Result<()> {
+    await_ready_nodes(&workspace.cluster).await?;
     wait::answer(&format!("an endpoint of {name} on each node"), RETURN_TIMEOUT, || async {
         let nodes = ready_nodes(workspace, name).await?;
         ensure!(nodes.len() == NODES.len(), "only {nodes:?} have one");
@@ -183,22 +203,10 @@ async fn await_endpoints(workspace: &Workspace, name: &str) -> Result<()> {
     workspace.cluster.await_proxies().await
 }
 
-/// The same, and until the announcers run and all kubelets report. Otherwise Kubernetes would add the next loss of a node to the
-/// last one, and notice it sooner.
+/// The same, and until the announcers run.
 async fn await_rest(workspace: &Workspace, name: &str) -> Result<()> {
-    let cluster = &workspace.cluster;
-    let leases: Api<Lease> = Api::namespaced(cluster.client.clone(), "kube-node-lease");
-    wait::answer("a heartbeat of each kubelet", RETURN_TIMEOUT, || async {
-        for node in NODES {
-            let renewed = leases.get(node).await?.spec.and_then(|spec| spec.renew_time);
-            let age = Timestamp::now().duration_since(renewed.context("no renewal")?.0);
-            ensure!(age < MAX_HEARTBEAT_AGE, "that of {node} is {age:#} old");
-        }
-        Ok(())
-    })
-    .await?;
     await_endpoints(workspace, name).await?;
-    cluster.await_announcers().await
+    workspace.cluster.await_announcers().await
 }
 
 async fn await_all_nodes_answering(lan: &Lan) -> Result<()> {
