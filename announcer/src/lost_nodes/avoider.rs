@@ -49,6 +49,8 @@ struct Memory {
     redirected: RedirectedAddresses,
     has_inherited_redirects: bool,
     blame: Blame,
+    /// As of the last update of `checks`. A newer value would blame a node in the moment of its return.
+    reaches_majority: bool,
     review_at: Option<Time>,
 }
 
@@ -108,8 +110,7 @@ impl Avoider {
             send_if_changed(&self.flows_waiting_tx, tables.has_waiting_flows());
 
             self.reporter.update(&nodes, tables.problem(), is_view_outdated);
-            let reaches_majority = self.reachability_rx.borrow().reaches_majority;
-            let at_fault = memory.blame.update(now, &nodes, reaches_majority, confirmed_at);
+            let at_fault = memory.blame.update(now, &nodes, memory.reaches_majority, confirmed_at);
             if memory.plan.writes_events {
                 self.reporter.write_events(&at_fault);
             }
@@ -120,6 +121,7 @@ impl Avoider {
         memory.plan = self.plan_rx.borrow_and_update().clone();
         let reachability = self.reachability_rx.borrow_and_update();
         memory.checks.update(self.clock.now(), &memory.plan, &reachability.suspects);
+        memory.reaches_majority = reachability.reaches_majority;
     }
 
     /// Looks once for the connections that an earlier process has redirected, as soon as the controllers are known.
