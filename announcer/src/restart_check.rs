@@ -3,12 +3,13 @@
 use crate::context::Context;
 use crate::daemon::Daemon;
 use crate::net::handshake;
+use announcer_core::model::handshake::Handshake;
 use announcer_core::model::heard_members::OwnersByGroup;
 use announcer_core::model::hello::GroupId;
 use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
 use announcer_core::restart_check::checker::{
-    Checker, Handshake, Input, ROUND_INTERVAL, RoundResult, StartRound,
+    Checker, Input, ROUND_INTERVAL, RoundResult, StartRound,
 };
 use announcer_core::restart_check::planning::{RestartCheckEvent, RestartChecks};
 use futures::StreamExt;

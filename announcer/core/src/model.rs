@@ -8,6 +8,7 @@ pub mod candidates;
 pub mod config;
 pub mod eligible_service;
 pub mod forwarding_advert;
+pub mod handshake;
 pub mod heard_members;
 pub mod hello;
 pub mod host_network;

@@ -13,7 +13,7 @@ use announcer_core::lost_nodes::detector::Reachability;
 use announcer_core::lost_nodes::planning::LostNodesPlan;
 use announcer_core::lost_nodes::redirects::RedirectedAddresses;
 use announcer_core::lost_nodes::table::RuleKind;
-use announcer_core::restart_check::checker::Handshake;
+use announcer_core::model::handshake::Handshake;
 use futures::future::join_all;
 use shared::clock::{Clock, sleep_until};
 use shared::tasks::send_if_changed;

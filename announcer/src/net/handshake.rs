@@ -1,7 +1,7 @@
 //! A TCP handshake that is never completed: it shows whether a server listens, and the server
 //! sees no connection.
 
-use announcer_core::restart_check::checker::Handshake;
+use announcer_core::model::handshake::Handshake;
 use nix::sys::socket::{setsockopt, sockopt};
 use socket2::{Domain, SockRef, Socket, Type};
 use std::io;

@@ -13,7 +13,7 @@ use crate::lost_nodes::backends::BackendService;
 use crate::lost_nodes::choice::PortEndpoint;
 use crate::lost_nodes::detector::{Suspects, Suspicion};
 use crate::lost_nodes::planning::LostNodesPlan;
-use crate::restart_check::checker::Handshake;
+use crate::model::handshake::Handshake;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,7 +1,5 @@
 //! Lost nodes in the plan: which nodes are pinged, and the endpoints of the Services that a suspect node has a part in.
 
-use crate::health::access::CheckResult;
-use crate::health::cluster_link;
 use crate::lost_nodes::backends::{BackendServices, Backends, Controllers};
 use crate::lost_nodes::choice::{Locality, PortEndpoint, port_endpoints};
 use crate::lost_nodes::detector::Targets;
@@ -107,11 +105,11 @@ pub(crate) fn replace_services(
     }
 }
 
-/// Returns the part of the plan. The owner of the default group writes the Events, so that there is one for each loss.
+/// Returns the part of the plan. Only one node `writes_events`, so that there is one for each loss.
 pub(crate) fn complete(
     services: &Arc<AffectedServices>,
     backends: &Backends,
-    owns_default_group: bool,
+    writes_events: bool,
     state: &State,
     config: &Config,
 ) -> LostNodesPlan {
@@ -125,9 +123,7 @@ pub(crate) fn complete(
         plan.backends = backends.affected();
     }
     plan.locality = Locality::of(&config.node, &state.cluster);
-    // Without carrier the silence of another node is the fault of this one.
-    plan.writes_events =
-        owns_default_group && cluster_link::check(state, config) == CheckResult::Passed;
+    plan.writes_events = writes_events;
     plan
 }
 

@@ -14,6 +14,8 @@ use crate::dsr::report::Problems;
 use crate::egress::plan::EgressPlan;
 use crate::egress::planning::{Changed, EgressState};
 use crate::egress::report::NodeReport;
+use crate::health::access::CheckResult;
+use crate::health::cluster_link;
 use crate::lost_nodes::backends::Backends;
 use crate::lost_nodes::planning::AffectedServices;
 use crate::model::affected::Affected;
@@ -306,10 +308,14 @@ impl Features {
         plan.dsr = Arc::clone(&services.features.dsr);
         plan.egress = egress::planning::complete(&services.features.egress, state);
         plan.networks.has_egress = !plan.egress.addresses.is_empty();
+        // Without carrier the silence of another node is the fault of this one.
+        let reports_lost_nodes = services.owns_default_group
+            && !state.cluster.suspect_nodes().is_empty()
+            && cluster_link::check(state, config) == CheckResult::Passed;
         plan.lost_nodes = lost_nodes::planning::complete(
             &services.features.lost_nodes,
             &self.backends,
-            services.owns_default_group,
+            reports_lost_nodes,
             state,
             config,
         );

@@ -3,6 +3,7 @@
 //! A takeover from a node without a process moves all its addresses on the interface, and ends
 //! their connections. So neither a filter nor the broken pod of one tenant may look like a reboot.
 
+use crate::model::handshake::Handshake;
 use crate::model::heard_members::OwnersByGroup;
 use crate::model::hello::GroupId;
 use crate::restart_check::planning::{RestartCheck, RestartChecks, Targets};
@@ -17,17 +18,6 @@ const FAILED_ROUNDS: u32 = 4;
 /// The same while kube-proxy of the owner runs. The node is not shutting down then, and its next
 /// process gets ten seconds to hand over the failed Service alone.
 const FAILED_ROUNDS_BESIDE_PROXY: u32 = 50;
-
-/// Result of the handshakes with a list of targets. The best of them is the highest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Handshake {
-    /// There was no answer in time, or an ICMP error, as filters send them.
-    Unanswered,
-    /// A kernel has answered with a reset, or there is no target.
-    Refused,
-    /// A server listens.
-    Accepted,
-}
 
 /// Results of one round, for the lists of [`Targets`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

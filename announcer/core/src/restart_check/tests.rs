@@ -1,8 +1,6 @@
+use crate::model::handshake::Handshake::{self, Accepted, Refused, Unanswered};
 use crate::model::hello::GroupId;
-use crate::restart_check::checker::Handshake::{Accepted, Refused, Unanswered};
-use crate::restart_check::checker::{
-    Checker, Handshake, Input, ROUND_INTERVAL, RoundResult, StartRound,
-};
+use crate::restart_check::checker::{Checker, Input, ROUND_INTERVAL, RoundResult, StartRound};
 use crate::restart_check::planning::{RestartCheck, Targets};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
