@@ -312,6 +312,8 @@ pub struct KubeClientOptions {
     /// Default files in order, used after the service account and `$KUBECONFIG`; an `admin.conf` that exists comes before
     /// the service account.
     pub defaults: Vec<PathBuf>,
+    /// Context of the kubeconfig to use instead of its current one.
+    pub context: Option<String>,
     /// Overrides of the API server address.
     pub server: ServerOverrides,
 }

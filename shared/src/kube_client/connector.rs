@@ -85,6 +85,7 @@ const LOCAL_CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 const RESPONSE_HEAD_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time until a connection with unacknowledged data or keepalives is closed (`TCP_USER_TIMEOUT`). Otherwise a
 /// watch would outlive its server, or an unplugged cable, by minutes.
+#[cfg(target_os = "linux")]
 const TCP_USER_TIMEOUT: Duration = Duration::from_secs(4);
 /// Idle time before the first TCP keepalive, and the interval between keepalives.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -285,6 +286,7 @@ fn tcp_connector(time_limit: Duration) -> HttpConnector<SystemResolver> {
     tcp.set_keepalive(Some(KEEPALIVE_INTERVAL));
     tcp.set_keepalive_interval(Some(KEEPALIVE_INTERVAL));
     tcp.set_keepalive_retries(Some(3));
+    #[cfg(target_os = "linux")]
     tcp.set_tcp_user_timeout(Some(TCP_USER_TIMEOUT));
     tcp
 }

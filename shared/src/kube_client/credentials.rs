@@ -15,7 +15,7 @@ use hyper::body::{Bytes, Incoming};
 use hyper::header::{HeaderName, HeaderValue, USER_AGENT};
 use hyper::{Request, Response, StatusCode, Uri};
 use kube::client::Body;
-use kube::config::Config;
+use kube::config::{Config, Kubeconfig};
 use kube::core::Status;
 use rustls::pki_types::UnixTime;
 use std::net::SocketAddr;
@@ -249,11 +249,11 @@ impl CredentialStore {
     }
 
     async fn load(&self, source: CredentialSource) -> Result<Arc<LoadedCredentials>, ConnectError> {
-        let (server, servers) = (self.options.server.clone(), self.servers.clone());
+        let (options, servers) = (self.options.clone(), self.servers.clone());
         let local_server_health = self.local_server_health.clone();
         let local = self.local_address.clone();
         let load = move || {
-            LoadedCredentials::load(source, &server, &servers, local, &local_server_health)
+            LoadedCredentials::load(source, &options, &servers, local, &local_server_health)
                 .map(Arc::new)
         };
         let load = tokio::time::timeout(LOAD_TIMEOUT, tokio::task::spawn_blocking(load)).await;
@@ -340,21 +340,26 @@ impl LoadedCredentials {
     /// Loads credentials from `source`. Blocks: reads files, and may run an exec plugin.
     fn load(
         source: CredentialSource,
-        server: &ServerOverrides,
+        options: &KubeClientOptions,
         servers: &ApiServers,
         local: Option<LocalServerAddress>,
         local_server_health: &LocalServerHealth,
     ) -> Result<Self, ConnectError> {
+        let server = &options.server;
+        let with_context = |kubeconfig: Kubeconfig| Kubeconfig {
+            current_context: options.context.clone().or(kubeconfig.current_context),
+            ..kubeconfig
+        };
         let mut file_stamps = FileStamps::default();
         let mut config = match &source {
             // kube reloads the token and the CA certificate itself.
             CredentialSource::ServiceAccount(..) => Config::incluster_env()?,
             CredentialSource::Kubeconfig(path) | CredentialSource::AdminKubeconfig(path, _) => {
-                let kubeconfig = read_kubeconfig(path, &mut file_stamps)?;
+                let kubeconfig = with_context(read_kubeconfig(path, &mut file_stamps)?);
                 client_config(kubeconfig, &source, server, &mut file_stamps)?
             }
             CredentialSource::MergedKubeconfigs(paths) => {
-                let kubeconfig = read_merged(paths, &mut file_stamps)?;
+                let kubeconfig = with_context(read_merged(paths, &mut file_stamps)?);
                 client_config(kubeconfig, &source, server, &mut file_stamps)?
             }
         };
