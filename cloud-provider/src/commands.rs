@@ -7,10 +7,13 @@
 //! ```
 
 pub mod check;
+pub mod containers;
 pub mod help;
 pub mod import;
+pub mod output;
 pub mod pools;
 mod reservations;
+pub mod running_provider;
 mod yaml_limits;
 
 use crate::config;
@@ -18,11 +21,12 @@ use crate::config::{CLUSTER_SETTINGS, ClusterOptions, SETTINGS};
 use futures::future::LocalBoxFuture;
 use shared::cli;
 use shared::cli::{OUTPUT_FLAG, OutputFormat, print_stderr};
+use shared::kube_client::KubeClientOptions;
 use std::process::ExitCode;
 use types::settings::{ParsedSettings, Setting, unknown_variables};
 
 /// All commands. Each has a page in [`help`].
-const COMMANDS: [&Command; 3] = [&pools::COMMAND, &check::COMMAND, &import::COMMAND];
+pub const COMMANDS: [&Command; 3] = [&pools::COMMAND, &check::COMMAND, &import::COMMAND];
 
 /// Runs the command that the first argument names. Returns `None` if it names none.
 pub async fn run_command(
@@ -31,11 +35,26 @@ pub async fn run_command(
 ) -> Option<ExitCode> {
     let (name, rest) = arguments.split_first()?;
     let command = COMMANDS.iter().find(|command| command.name == name)?;
-    let program = format!("kube-vip-cloud-provider {name}");
-    if let Some(exit_code) = cli::handle_version(rest, &program, env!("CARGO_PKG_VERSION")) {
+    let program = help::PROGRAM.name;
+    let title = format!("{program} {name}");
+    if let Some(exit_code) = cli::handle_version(rest, &title, env!("CARGO_PKG_VERSION")) {
         return Some(exit_code);
     }
-    Some((command.run)(rest, environment).await)
+    let invocation = Invocation { program, arguments: rest, environment, kubeconfigs: None };
+    Some((command.run)(invocation).await)
+}
+
+/// How a command was started: by the cloud provider, or by the plugin for kubectl.
+#[derive(Debug, Clone, Copy)]
+pub struct Invocation<'a> {
+    /// What was typed before the name of the command.
+    pub program: &'static str,
+    /// What was typed after it.
+    pub arguments: &'a [String],
+    /// The environment variables.
+    pub environment: &'a [(String, String)],
+    /// The way to the cluster, if the caller has its own flags for that.
+    pub kubeconfigs: Option<&'a KubeClientOptions>,
 }
 
 /// A command and its flags.
@@ -47,18 +66,18 @@ pub struct Command {
     pub operand: Option<&'static str>,
     /// The flags that only this command has.
     pub settings: &'static [Setting],
-    /// Runs it with its arguments and the environment, and returns the exit status.
+    /// Runs it, and returns the exit status.
     pub run: RunCommand,
 }
 
 /// Function that runs a command.
-pub type RunCommand =
-    for<'a> fn(&'a [String], &'a [(String, String)]) -> LocalBoxFuture<'a, ExitCode>;
+pub type RunCommand = for<'a> fn(Invocation<'a>) -> LocalBoxFuture<'a, ExitCode>;
 
 /// All errors in the arguments of a command, one per line.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("invalid arguments for kube-vip-cloud-provider {command}:\n  {}\nsee --help for all flags", .faults.join("\n  "))]
+#[error("invalid arguments for {program} {command}:\n  {}\nsee --help for all flags", .faults.join("\n  "))]
 pub(crate) struct UsageError {
+    program: &'static str,
     command: &'static str,
     faults: Vec<String>,
 }
@@ -73,10 +92,10 @@ impl Command {
     /// Parses the arguments and the environment. `parse_own_flags` reads the flags of this command and builds the result.
     fn parse<T>(
         &self,
-        arguments: &[String],
-        environment: &[(String, String)],
+        invocation: Invocation<'_>,
         parse_own_flags: impl FnOnce(&mut ParsedSettings, OutputFormat, ClusterOptions) -> T,
     ) -> Result<T, UsageError> {
+        let Invocation { program, arguments, environment, kubeconfigs } = invocation;
         let settings = self.all_settings();
         let mut parsed_settings = ParsedSettings::parse(&settings, arguments, environment);
         let mut words = std::mem::take(&mut parsed_settings.positional).into_iter();
@@ -92,13 +111,16 @@ impl Command {
             parsed_settings.warnings.push(format!("unknown environment variable {name}"));
         }
         let output = parsed_settings.get(&OUTPUT_FLAG);
-        let cluster_options = config::cluster_options(&mut parsed_settings);
+        let mut cluster_options = config::cluster_options(&mut parsed_settings);
+        if let Some(kubeconfigs) = kubeconfigs {
+            cluster_options.kubeconfigs = kubeconfigs.clone();
+        }
         let result = parse_own_flags(&mut parsed_settings, output, cluster_options);
         parsed_settings.warnings.iter().for_each(|warning| print_stderr(warning));
         if parsed_settings.errors.is_empty() {
             return Ok(result);
         }
-        Err(UsageError { command: self.name, faults: parsed_settings.errors })
+        Err(UsageError { program, command: self.name, faults: parsed_settings.errors })
     }
 }
 

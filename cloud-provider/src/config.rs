@@ -8,6 +8,7 @@ pub(crate) use metal::read_config as read_metal_config;
 
 use shared::kube_client::KubeClientOptions;
 use shared::log::LogLevel;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -202,6 +203,15 @@ define_settings! {
 /// The settings that name the ConfigMap: its namespace, and its name.
 pub(crate) const CONFIG_MAP_SETTINGS: [Setting; 2] = [NAMESPACE.setting, CONFIG_MAP.setting];
 
+/// The settings that a command takes from the provider in the cluster, unless they are set.
+pub(crate) const PROVIDER_VARIABLES: [Setting; 5] = [
+    NAMESPACE.setting,
+    CONFIG_MAP.setting,
+    CLASS_ENABLED.setting,
+    CLASS_NAME.setting,
+    CONTROL_PLANE_LEASES.setting,
+];
+
 /// The [`SETTINGS`] that select the cluster, the ConfigMap and the Services. Commands accept them too.
 pub(crate) const CLUSTER_SETTINGS: [Setting; 8] = [
     CONTROL_PLANE_LEASES.setting,
@@ -326,24 +336,36 @@ fn build_config(
 
 /// The cluster to connect to, and which ConfigMap and Services in it to use.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ClusterOptions {
+pub struct ClusterOptions {
     /// The ConfigMap with the address pools.
-    pub(crate) pools: ObjectKey,
+    pub pools: ObjectKey,
     /// The `spec.loadBalancerClass` of the Services to serve; `None`: Services without a class.
-    pub(crate) class: Option<String>,
+    pub class: Option<String>,
     /// The Leases on which kube-vip notes the address of the control plane.
-    pub(crate) control_plane_leases: Vec<ObjectKey>,
+    pub control_plane_leases: Vec<ObjectKey>,
     /// Services without a pool get an address from Equinix Metal.
-    pub(crate) has_cloud: bool,
+    pub has_cloud: bool,
     /// Kubeconfig files to try.
-    pub(crate) kubeconfigs: KubeClientOptions,
+    pub kubeconfigs: KubeClientOptions,
+    /// Those variables for the fields above that are set, with their values.
+    pub(crate) given_variables: BTreeMap<&'static str, String>,
+}
+
+impl ClusterOptions {
+    /// Returns the options that `environment` gives. An invalid variable counts as unset.
+    #[must_use]
+    pub fn from_environment(environment: &[(String, String)]) -> Self {
+        cluster_options(&mut ParsedSettings::parse(&CLUSTER_SETTINGS, &[], environment))
+    }
 }
 
 /// Builds the [`ClusterOptions`] from the parsed [`CLUSTER_SETTINGS`].
 pub(crate) fn cluster_options(parsed_settings: &mut ParsedSettings) -> ClusterOptions {
     let outside_cluster = parsed_settings.get(&OUTSIDE_CLUSTER);
     let home = std::env::home_dir().map(|home| home.join(".kube/config"));
+    let given = |setting: &Setting| Some((setting.variable, parsed_settings.text(setting)?.into()));
     ClusterOptions {
+        given_variables: PROVIDER_VARIABLES.iter().filter_map(given).collect(),
         pools: ObjectKey::new(parsed_settings.get(&NAMESPACE), parsed_settings.get(&CONFIG_MAP)),
         class: load_balancer_class(parsed_settings),
         control_plane_leases: parsed_settings.get(&CONTROL_PLANE_LEASES),

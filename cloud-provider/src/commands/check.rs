@@ -5,9 +5,11 @@ mod nodes;
 mod parsed_pools;
 pub(super) mod service_choices;
 
-use crate::commands::Command;
+use crate::commands::output::print_escaped;
 use crate::commands::pools::{ClusterReadError, ClusterSnapshot, read_cluster};
+use crate::commands::running_provider::adopt_settings;
 use crate::commands::yaml_limits::{exceeds_limit, parse_within_limits};
+use crate::commands::{Command, Invocation};
 use crate::config::ClusterOptions;
 use anyhow::{Context, ensure};
 use ipam::announcing_nodes::AnnouncingNodes;
@@ -19,9 +21,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 use serde_saphyr::UserMessageFormatter;
 use service_choices::{ServiceChoice, choose_pools, service_table};
-use shared::cli::{
-    self, OUTPUT_FLAG, OutputFormat, exit_with_usage_error, print_stderr, print_stdout,
-};
+use shared::cli::{self, OUTPUT_FLAG, OutputFormat, exit_with_usage_error, print_stderr};
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::process::ExitCode;
@@ -29,7 +29,7 @@ use types::define_settings;
 use types::kubernetes::ObjectKey;
 use types::pools::{Pools, pool_name};
 use types::settings::parse_go_bool;
-use types::text::copy_and_paste_fault;
+use types::text::{copy_and_paste_fault, printable};
 
 /// The `check` command.
 pub const COMMAND: Command = Command {
@@ -42,7 +42,7 @@ pub const COMMAND: Command = Command {
         TENANT_ISOLATION.setting,
         OUTPUT_FLAG.setting,
     ],
-    run: |arguments, environment| Box::pin(run(arguments, environment)),
+    run: |invocation| Box::pin(run(invocation)),
 };
 
 define_settings! {
@@ -123,8 +123,8 @@ struct FindingJson {
 }
 
 /// Runs the command and returns its exit status.
-async fn run(arguments: &[String], environment: &[(String, String)]) -> ExitCode {
-    let args = COMMAND.parse(arguments, environment, |parsed_settings, output, cluster_options| {
+async fn run(invocation: Invocation<'_>) -> ExitCode {
+    let args = COMMAND.parse(invocation, |parsed_settings, output, cluster_options| {
         let files: Vec<_> = parsed_settings.all_values(&FILENAME).map(str::to_owned).collect();
         let offline = parsed_settings.get(&OFFLINE);
         if offline && files.is_empty() && parsed_settings.errors.is_empty() {
@@ -136,10 +136,13 @@ async fn run(arguments: &[String], environment: &[(String, String)]) -> ExitCode
         let tenant_isolation = parsed_settings.configured(&TENANT_ISOLATION);
         CheckArgs { files, offline, strict, tenant_isolation, output, cluster_options }
     });
-    let args = match args {
+    let mut args = match args {
         Ok(args) => args,
         Err(error) => return exit_with_usage_error(&error),
     };
+    if !args.offline {
+        adopt_settings(&mut args.cluster_options).await;
+    }
     let result = if args.files.is_empty() {
         check_live_config_map(&args).await
     } else {
@@ -150,7 +153,7 @@ async fn run(arguments: &[String], environment: &[(String, String)]) -> ExitCode
         Err(error) => return exit_with_usage_error(&format!("{error:#}")),
     };
     result.notes.iter().for_each(|note| print_stderr(note));
-    let printed = print_stdout(&match args.output {
+    let printed = print_escaped(&match args.output {
         OutputFormat::Text => result.text(),
         OutputFormat::Json => result.json(),
     });
@@ -287,7 +290,8 @@ impl CheckResult {
     fn findings_text(&self) -> String {
         let file = &self.file;
         let line = |finding: &Finding| {
-            format!("{file}: {}: {finding} [{}]\n", finding.rule.severity(), finding.rule)
+            let line = format!("{file}: {}: {finding} [{}]", finding.rule.severity(), finding.rule);
+            printable(&line, usize::MAX).into_owned() + "\n"
         };
         let lines: String = self.findings.iter().map(line).collect();
         let (errors, warnings) = (self.count(Severity::Error), self.count(Severity::Warning));

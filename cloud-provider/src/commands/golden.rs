@@ -50,15 +50,16 @@ fn command_output(case: &Path) -> Vec<(&'static str, String)> {
         .filter(|path| path.extension().is_some_and(|extension| extension == "yaml"))
         .map(read)
         .collect();
+    let key = ObjectKey::new("kube-system", "kubevip");
     if files.is_empty() {
         let report = Report::from_snapshot(snapshot.unwrap());
         return vec![
             ("pools.txt", pools::text_report(&report, false)),
             ("summary.txt", pools::text_report(&report, true)),
-            ("pools.json", pools::json_report(&report, &[])),
+            ("pools.json", pools::json_report(&report, &key, &[])),
         ];
     }
-    let found = find_config_map(&files, &ObjectKey::new("kube-system", "kubevip"));
+    let found = find_config_map(&files, &key);
     let result = CheckResult::from_config_map(found, snapshot, Vec::new());
     vec![("check.txt", result.text()), ("check.json", result.json())]
 }

@@ -44,7 +44,8 @@ const SUMMARY_EXAMPLE: Example = Example {
     command: "kube-vip-cloud-provider pools --summary",
 };
 
-const POOLS: Page = Page {
+/// The help of `pools`.
+pub const POOLS: Page = Page {
     name: "pools",
     summary: "Show pool usage, who holds each address, and which Services wait for one",
     description: &[
@@ -67,7 +68,8 @@ const POOLS: Page = Page {
     ..Page::EMPTY
 };
 
-const CHECK: Page = Page {
+/// The help of `check`.
+pub const CHECK: Page = Page {
     name: "check",
     summary: "Validate a ConfigMap with address pools before you apply it",
     description: &[
@@ -101,7 +103,8 @@ const CHECK: Page = Page {
     ..Page::EMPTY
 };
 
-const IMPORT: Page = Page {
+/// The help of `import`.
+pub const IMPORT: Page = Page {
     name: "import",
     summary: "Convert the configuration of MetalLB into a ConfigMap with address pools",
     description: &[
@@ -162,7 +165,7 @@ const HELP: Page = Page {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::COMMANDS;
+    use crate::commands::{COMMANDS, Invocation};
     use types::settings::Setting;
 
     fn assert_lists(page: &Page, settings: &[Setting]) {
@@ -189,7 +192,10 @@ mod tests {
             let arguments = example.arguments();
             let (name, rest) = arguments.split_first().unwrap();
             if let Some(command) = COMMANDS.iter().find(|command| command.name == name) {
-                assert_eq!(command.parse(rest, &[], |_, _, _| ()), Ok(()), "{example:?}");
+                let program = PROGRAM.name;
+                let invocation =
+                    Invocation { program, arguments: rest, environment: &[], kubeconfigs: None };
+                assert_eq!(command.parse(invocation, |_, _, _| ()), Ok(()), "{example:?}");
             } else if name == "help" {
                 assert!(COMMANDS.iter().any(|command| command.name == rest[0]), "{example:?}");
             } else if name != "version" {

@@ -3,13 +3,15 @@
 mod cluster;
 mod files;
 
-use crate::commands::Command;
 use crate::commands::check::read_file;
+use crate::commands::output::print_escaped;
+use crate::commands::running_provider::adopt_settings;
+use crate::commands::{Command, Invocation};
 use crate::config::ClusterOptions;
 use ipam::metallb_import::{Input, Messages, config_map_manifest, import};
 use ipam::state::Snapshot;
 use serde_json::Value;
-use shared::cli::{exit_with_usage_error, print_stderr, print_stdout};
+use shared::cli::{exit_with_usage_error, print_stderr};
 use std::process::ExitCode;
 use types::define_settings;
 use types::kubernetes::ObjectKey;
@@ -19,7 +21,7 @@ pub const COMMAND: Command = Command {
     name: "import",
     operand: Some("metallb"),
     settings: &[FILENAME, METALLB_NAMESPACE],
-    run: |arguments, environment| Box::pin(run(arguments, environment)),
+    run: |invocation| Box::pin(run(invocation)),
 };
 
 define_settings! {
@@ -52,16 +54,19 @@ struct Source {
 }
 
 /// Runs the command and returns its exit status.
-async fn run(arguments: &[String], environment: &[(String, String)]) -> ExitCode {
-    let args = COMMAND.parse(arguments, environment, |parsed_settings, _, cluster_options| {
+async fn run(invocation: Invocation<'_>) -> ExitCode {
+    let args = COMMAND.parse(invocation, |parsed_settings, _, cluster_options| {
         let files = parsed_settings.all_values(&FILENAME).map(str::to_owned).collect();
         let namespace = parsed_settings.text(&METALLB_NAMESPACE).map(str::to_owned);
         ImportArgs { files, namespace, cluster_options }
     });
-    let args = match args {
+    let mut args = match args {
         Ok(args) => args,
         Err(error) => return exit_with_usage_error(&error),
     };
+    if args.files.is_empty() {
+        adopt_settings(&mut args.cluster_options).await;
+    }
     let options = &args.cluster_options;
     let mut messages = Messages::default();
     let inputs: Result<Vec<_>, _> = args.files.iter().map(|name| read_file(name)).collect();
@@ -71,7 +76,7 @@ async fn run(arguments: &[String], environment: &[(String, String)]) -> ExitCode
         Err(error) => return exit_with_usage_error(&format!("{error:#}")),
     };
     let status = match convert(source, args.namespace.as_deref(), &options.pools, &mut messages) {
-        Some(manifest) => print_stdout(&manifest),
+        Some(manifest) => print_escaped(&manifest),
         None => ExitCode::FAILURE,
     };
     // After the ConfigMap, so that they do not scroll out of sight.

@@ -1,7 +1,9 @@
 //! `kube-vip-cloud-provider pools`: prints pool usage, address holders and waiting Services.
 
-use crate::commands::Command;
+use crate::commands::output::print_escaped;
 use crate::commands::reservations::list_reservations;
+use crate::commands::running_provider::adopt_settings;
+use crate::commands::{Command, Invocation};
 use crate::config::{ClusterOptions, MetalConfig, read_metal_config};
 use crate::reserved_addresses::{
     API_SERVERS_SELECTOR, KUBEADM_CONFIG_SELECTOR, Source, api_server_addresses, endpoint_addresses,
@@ -19,7 +21,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use shared::cli::{
     self, OUTPUT_FLAG, OutputFormat, exit_with_usage_error, format_table, print_stderr,
-    print_stdout,
 };
 use shared::convert::service_without_managed_fields::ServiceObject;
 use shared::convert::{self, reserved_addresses};
@@ -41,7 +42,7 @@ pub const COMMAND: Command = Command {
     name: "pools",
     operand: None,
     settings: &[OUTPUT_FLAG.setting, SUMMARY.setting],
-    run: |arguments, environment| Box::pin(run(arguments, environment)),
+    run: |invocation| Box::pin(run(invocation)),
 };
 
 define_settings! {
@@ -63,16 +64,17 @@ struct PoolsArgs {
 }
 
 /// Runs the command and returns its exit status.
-async fn run(arguments: &[String], environment: &[(String, String)]) -> ExitCode {
-    let args = COMMAND.parse(arguments, environment, |parsed_settings, output, cluster_options| {
+async fn run(invocation: Invocation<'_>) -> ExitCode {
+    let args = COMMAND.parse(invocation, |parsed_settings, output, cluster_options| {
         let summary = parsed_settings.get(&SUMMARY);
-        let metal = read_metal_config(parsed_settings, environment);
+        let metal = read_metal_config(parsed_settings, invocation.environment);
         PoolsArgs { output, summary, cluster_options, metal }
     });
-    let args = match args {
+    let mut args = match args {
         Ok(args) => args,
         Err(error) => return exit_with_usage_error(&error),
     };
+    adopt_settings(&mut args.cluster_options).await;
     let cluster = match read_cluster(&args.cluster_options, false, args.metal.as_ref()).await {
         Ok(cluster) => cluster,
         Err(error) => {
@@ -82,9 +84,9 @@ async fn run(arguments: &[String], environment: &[(String, String)]) -> ExitCode
     };
     cluster.notes.iter().for_each(|note| print_stderr(note));
     let report = Report::with_reservations(cluster.snapshot, cluster.reservations);
-    let printed = print_stdout(&match args.output {
+    let printed = print_escaped(&match args.output {
         OutputFormat::Text => text_report(&report, args.summary),
-        OutputFormat::Json => json_report(&report, &cluster.notes),
+        OutputFormat::Json => json_report(&report, &args.cluster_options.pools, &cluster.notes),
     });
     if cluster.is_complete { printed } else { ExitCode::FAILURE }
 }
@@ -201,14 +203,16 @@ fn waiting_summary(waiting: &[WaitingService]) -> Option<String> {
 }
 
 /// JSON output.
-pub(super) fn json_report(report: &Report, notes: &[String]) -> String {
+pub(super) fn json_report(report: &Report, config_map: &ObjectKey, notes: &[String]) -> String {
     #[derive(Serialize)]
     struct PoolsJson<'a> {
         #[serde(flatten)]
         report: &'a Report,
         notes: &'a [String],
+        #[serde(rename = "configMap")]
+        config_map: String,
     }
-    cli::to_json(&PoolsJson { report, notes })
+    cli::to_json(&PoolsJson { report, notes, config_map: config_map.to_string() })
 }
 
 /// Objects per page of a list.
@@ -390,7 +394,7 @@ async fn list_pools(
 }
 
 /// Returns the addresses of the control plane, and a message for each source that could not be read.
-async fn list_reserved_addresses(
+pub async fn list_reserved_addresses(
     client: Client,
     leases: &[ObjectKey],
 ) -> (Vec<Event>, Vec<String>) {

@@ -1,6 +1,7 @@
 //! Reads from the workloads of both programs the settings that decide whether an address is
 //! announced, and the nodes that kube-vip runs on.
 
+use crate::commands::containers::ProgramContainer;
 use crate::commands::pools::{ListError, list_all_pages};
 use crate::config::CONFIG_MAP_SETTINGS;
 use ipam::state::Installation;
@@ -8,10 +9,9 @@ use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::{Api, Client};
-use serde_json::Value;
 use std::collections::BTreeSet;
 use types::kubernetes::ObjectKey;
-use types::settings::{Setting, parse_go_bool};
+use types::settings::Setting;
 
 /// Returns what the workloads that use the ConfigMap `pools` say.
 pub(super) async fn read(client: &Client, pools: &ObjectKey) -> Result<Installation, ListError> {
@@ -41,7 +41,8 @@ fn of_administrator(mut daemon_sets: Vec<Workload>, pools: &ObjectKey) -> Vec<Wo
 }
 
 fn settings_of(workloads: &[Workload]) -> Installation {
-    let announcers = workloads.iter().filter(|workload| workload.is_announcer);
+    let mut containers = workloads.iter().map(|workload| &workload.container);
+    let announcers = containers.clone().filter(|container| container.is_announcer);
     let bgp: Vec<Option<bool>> = announcers.map(|it| it.switch("bgp", "bgp_enable")).collect();
     let has_bgp = if bgp.contains(&Some(true)) {
         Some(true)
@@ -50,9 +51,9 @@ fn settings_of(workloads: &[Workload]) -> Installation {
     } else {
         Some(false)
     };
-    let tenant_isolation = workloads.iter().any(|workload| {
-        let flag = if workload.is_announcer { "tenantIsolation" } else { "tenant-isolation" };
-        workload.switch(flag, "tenant_isolation") == Some(true)
+    let tenant_isolation = containers.any(|container| {
+        let flag = if container.is_announcer { "tenantIsolation" } else { "tenant-isolation" };
+        container.switch(flag, "tenant_isolation") == Some(true)
     });
     Installation { tenant_isolation, has_bgp, announcer_nodes: None }
 }
@@ -60,7 +61,7 @@ fn settings_of(workloads: &[Workload]) -> Installation {
 /// Returns the nodes with a pod of an announcer; `None` if there is none, or a list has failed.
 async fn list_announcer_nodes(client: &Client, workloads: &[Workload]) -> Option<BTreeSet<String>> {
     let mut nodes = BTreeSet::new();
-    for workload in workloads.iter().filter(|workload| workload.is_announcer) {
+    for workload in workloads.iter().filter(|workload| workload.container.is_announcer) {
         let kind = ApiResource::erase::<Pod>(&());
         let pods: Api<DynamicObject> =
             Api::namespaced_with(client.clone(), &workload.namespace, &kind);
@@ -74,93 +75,38 @@ async fn list_announcer_nodes(client: &Client, workloads: &[Workload]) -> Option
 
 /// A DaemonSet, StatefulSet or Deployment of one of the programs.
 struct Workload {
-    is_announcer: bool,
     namespace: String,
     /// The labels of its pods, as a selector.
     pod_labels: String,
-    /// The container of the program.
-    container: Value,
+    container: ProgramContainer,
 }
 
 impl Workload {
     /// Returns `None` unless `object` runs a program that serves Services by the ConfigMap `pools`.
     fn new(object: DynamicObject, pools: &ObjectKey) -> Option<Self> {
-        let template = object.data.pointer("/spec/template")?;
-        let container = items(template.get("spec")?, "containers").find(|container| {
-            is_named(container, "kube-vip-cloud-provider") || is_announcer(container)
-        })?;
+        let container = ProgramContainer::of_workload(&object.data)?;
         let labels = object.data.pointer("/spec/selector/matchLabels")?.as_object()?;
         let pairs = labels.iter().filter_map(|(name, it)| Some(format!("{name}={}", it.as_str()?)));
+        let is_for_control_plane =
+            container.is_announcer && container.switch("services", "svc_enable") == Some(false);
         let workload = Self {
-            is_announcer: is_announcer(container),
             namespace: object.metadata.namespace?,
             pod_labels: pairs.collect::<Vec<_>>().join(","),
-            container: container.clone(),
+            container,
         };
-        let is_for_control_plane =
-            workload.is_announcer && workload.switch("services", "svc_enable") == Some(false);
         let [namespace, name] = &CONFIG_MAP_SETTINGS;
         let uses_pools =
             workload.may_have(namespace, &pools.namespace) && workload.may_have(name, &pools.name);
         if uses_pools && !is_for_control_plane { Some(workload) } else { None }
     }
 
-    /// Returns the value of the environment variable `name`, which is empty if it is not set.
-    /// `None`: it may come from another object or from a file.
-    fn variable(&self, name: &str) -> Option<&str> {
-        let entry_of = |name| items(&self.container, "env").rfind(|it| text(it, "name") == name);
-        if let Some(entry) = entry_of(name) {
-            return entry.get("valueFrom").is_none().then(|| text(entry, "value"));
-        }
-        let has_other_source = self.container.get("envFrom").is_some()
-            || entry_of("config_file").is_some()
-            || words(&self.container).any(|word| word.starts_with("--config"));
-        if has_other_source { None } else { Some("") }
-    }
-
     fn may_have(&self, setting: &Setting, expected: &str) -> bool {
-        match self.variable(setting.variable) {
+        match self.container.variable(setting.variable) {
             Some("") => setting.default == expected,
             Some(value) => value == expected,
             None => true,
         }
     }
-
-    /// Returns whether a setting that is off by default is on; `None` if that is unknown.
-    fn switch(&self, flag: &str, variable: &str) -> Option<bool> {
-        let flag = format!("--{flag}");
-        for word in words(&self.container).rev() {
-            let (name, value) = word.split_once('=').unwrap_or((word, "true"));
-            if name == flag {
-                return parse_go_bool(value).ok();
-            }
-        }
-        match self.variable(variable)? {
-            "" => Some(false),
-            value => parse_go_bool(value).ok(),
-        }
-    }
-}
-
-fn is_announcer(container: &Value) -> bool {
-    is_named(container, "kube-vip") && words(container).any(|word| word == "manager")
-}
-
-fn is_named(container: &Value, program: &str) -> bool {
-    text(container, "image").contains(program) || text(container, "name").contains(program)
-}
-
-/// Returns the command line of `container`.
-fn words(container: &Value) -> impl DoubleEndedIterator<Item = &str> {
-    items(container, "command").chain(items(container, "args")).filter_map(Value::as_str)
-}
-
-fn items<'a>(object: &'a Value, field: &str) -> std::slice::Iter<'a, Value> {
-    object.get(field).and_then(Value::as_array).map_or(&[][..], Vec::as_slice).iter()
-}
-
-fn text<'a>(object: &'a Value, field: &str) -> &'a str {
-    object.get(field).and_then(Value::as_str).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -172,10 +118,12 @@ mod tests {
     fn daemon_set_of_another_namespace_counts_only_without_one_beside_the_pools() {
         let counted = |namespaces: &[&str]| {
             let workload = |namespace: &&str| Workload {
-                is_announcer: true,
                 namespace: (*namespace).to_owned(),
                 pod_labels: String::new(),
-                container: Value::Null,
+                container: ProgramContainer::find([
+                    json!({"name": "kube-vip", "args": ["manager"]}),
+                ])
+                .unwrap(),
             };
             let pools = ObjectKey::new("kube-system", "kubevip");
             let workloads = of_administrator(namespaces.iter().map(workload).collect(), &pools);

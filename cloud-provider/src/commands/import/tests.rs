@@ -122,7 +122,13 @@ fn pools_in_two_namespaces_need_the_flag() {
 fn command_needs_the_word_metallb() {
     let is_accepted = |line: &str| {
         let arguments: Vec<_> = line.split_whitespace().map(str::to_owned).collect();
-        COMMAND.parse(&arguments, &[], |_, _, _| ()).is_ok()
+        let invocation = Invocation {
+            program: "it",
+            arguments: &arguments,
+            environment: &[],
+            kubeconfigs: None,
+        };
+        COMMAND.parse(invocation, |_, _, _| ()).is_ok()
     };
     assert!(is_accepted("metallb -f -"));
     for line in ["", "cilium", "metallb pools.yaml"] {
