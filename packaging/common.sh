@@ -6,6 +6,7 @@ umask 022
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 PROGRAMS=(kube-vip kube-vip-cloud-provider)
+PLUGIN=kubectl-vip # has no image
 VERSION=$(sed -n 's/^version = "\(.*\)"$/\1/p' "$REPOSITORY/Cargo.toml")
 # As manifests/print.sh spells it.
 IMAGE_REGISTRY=$(tr '[:upper:]' '[:lower:]' <<<"${REGISTRY:-localhost}" | sed 's#/$##')

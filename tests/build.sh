@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# build.sh [images]: the one build of the tests. It compiles all tests, both programs and the test runner, static and with the profile dev, and leaves
+# build.sh [images]: the one build of the tests. It compiles all tests, the programs and the test runner, static and with the profile dev, and leaves
 # in target/test: bin/ with the programs, artifacts.json with cargo's list of what it built, and with `images` both images in images/.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -20,7 +20,7 @@ packaging/cargo.sh native test --workspace --locked --no-run "${TARGETS[@]}" --m
 mv "$OUTPUT/artifacts.new" "$OUTPUT/artifacts.json"
 
 # Without debug information an image is a third of the size, and each node unpacks one.
-for program in "${PROGRAMS[@]}" runner; do
+for program in "${PROGRAMS[@]}" "$PLUGIN" runner; do
   if [[ $BUILT/$program -nt $OUTPUT/bin/$program ]]; then
     strip -o "$OUTPUT/bin/.$program" "$BUILT/$program"
     mv "$OUTPUT/bin/.$program" "$OUTPUT/bin/$program"

@@ -1,0 +1,244 @@
+//! Requests to the API server, and through it to pods. Each has a limit of time and size.
+
+use crate::args::Args;
+use http_body_util::{BodyExt, Limited};
+use hyper::body::Bytes;
+use hyper::header::{ACCEPT, CONTENT_TYPE};
+use hyper::{Method, Request, StatusCode};
+use kube::Client;
+use kube::client::Body;
+use kube::config::Kubeconfig;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use shared::kube_client::metrics::ApiRequestMetrics;
+use shared::kube_client::{connect, explain, pod_namespace};
+use std::time::Duration;
+use types::kubernetes::ObjectKey;
+
+/// Time limit for a whole answer of the API server, which may be a list of some ten megabytes.
+const API_TIMEOUT: Duration = Duration::from_secs(30);
+const NODE_TIMEOUT: Duration = Duration::from_secs(3);
+const MAX_LIST_LEN: usize = 1 << 30;
+/// A node that knows 10,000 Services answers with a tenth of this.
+const MAX_NODE_ANSWER_LEN: usize = 64 << 20;
+const JSON: &str = "application/json";
+const METADATA_ONLY: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
+
+/// Why a request has no result.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum RequestError {
+    /// The message of the API server names the right that is missing.
+    #[error("{0}")]
+    Forbidden(String),
+    #[error("{0}")]
+    NotFound(String),
+    /// Any other refusal: the request has had no effect.
+    #[error("{0}")]
+    Refused(String),
+    /// The request may have had an effect.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// A connection to the cluster of the kubeconfig.
+pub(crate) struct Api {
+    pub(crate) client: Client,
+    /// That of the context.
+    pub(crate) default_namespace: String,
+    pub(crate) timeout: Duration,
+    node_timeout: Duration,
+}
+
+#[derive(Deserialize)]
+struct List<T> {
+    items: Option<Vec<T>>,
+}
+
+impl Api {
+    /// Loads the credentials. Nothing is sent yet.
+    pub(crate) async fn connect(args: &Args<'_>) -> Result<Self, String> {
+        let connection = connect(&args.kubeconfigs, &ApiRequestMetrics::default()).await;
+        Ok(Self {
+            client: connection.map_err(|error| error.to_string())?.client,
+            default_namespace: context_namespace(args).unwrap_or_else(|| "default".to_owned()),
+            timeout: args.request_timeout.unwrap_or(API_TIMEOUT),
+            node_timeout: args.request_timeout.unwrap_or(NODE_TIMEOUT),
+        })
+    }
+
+    pub(crate) async fn get<T: Parsed>(&self, path: &str) -> Result<T, RequestError> {
+        self.request(Request::get(path).header(ACCEPT, JSON), Vec::new()).await
+    }
+
+    /// Lists the objects that match the label `selector`.
+    pub(crate) async fn list<T: Parsed>(
+        &self,
+        path: &str,
+        selector: &str,
+    ) -> Result<Vec<T>, RequestError> {
+        self.list_as(&format!("{path}?labelSelector={}&", encode(selector)), JSON).await
+    }
+
+    /// Lists all objects without their content.
+    pub(crate) async fn list_metadata<T: Parsed>(
+        &self,
+        path: &str,
+    ) -> Result<Vec<T>, RequestError> {
+        self.list_as(&format!("{path}?"), METADATA_ONLY).await
+    }
+
+    async fn list_as<T: Parsed>(&self, path: &str, accept: &str) -> Result<Vec<T>, RequestError> {
+        // From the cache of the API server and in one piece: pages would come one after the other,
+        // and before Kubernetes 1.33 each from etcd.
+        let request = Request::get(format!("{path}resourceVersion=0")).header(ACCEPT, accept);
+        let list: List<T> = self.request(request, Vec::new()).await?;
+        Ok(list.items.unwrap_or_default())
+    }
+
+    pub(crate) async fn create(&self, path: &str, object: &Value) -> Result<Value, RequestError> {
+        self.write(Method::POST, path, JSON, object).await
+    }
+
+    pub(crate) async fn patch(&self, path: &str, patch: &Value) -> Result<Value, RequestError> {
+        let path = format!("{path}?fieldManager=kubectl-vip");
+        self.write(Method::PATCH, &path, "application/merge-patch+json", patch).await
+    }
+
+    async fn write(
+        &self,
+        method: Method,
+        path: &str,
+        content_type: &str,
+        body: &Value,
+    ) -> Result<Value, RequestError> {
+        let request =
+            Request::builder().method(method).uri(path).header(CONTENT_TYPE, content_type);
+        self.request(request, body.to_string().into_bytes()).await
+    }
+
+    /// Asks the HTTP server of `pod` for a `page` of JSON.
+    pub(crate) async fn ask_pod<T: Parsed>(
+        &self,
+        pod: &ObjectKey,
+        port: u16,
+        page: &str,
+    ) -> Result<T, RequestError> {
+        match self.ask_pod_for_text(pod, port, page).await? {
+            Ok(body) => parse(body).await,
+            Err(reason) => Err(RequestError::Failed(reason)),
+        }
+    }
+
+    /// The same for any page. The inner error is the pod's own answer, such as why it is not ready.
+    pub(crate) async fn ask_pod_for_text(
+        &self,
+        pod: &ObjectKey,
+        port: u16,
+        page: &str,
+    ) -> Result<Result<Bytes, String>, RequestError> {
+        let path = format!("{}:{port}/proxy/{page}", object_path("/api/v1", "pods", pod));
+        let (status, body) = self
+            .send(Request::get(path), Vec::new(), self.node_timeout, MAX_NODE_ANSWER_LEN)
+            .await?;
+        if status.is_success() {
+            return Ok(Ok(body));
+        }
+        // The API server's own errors are JSON.
+        if status == StatusCode::SERVICE_UNAVAILABLE && !body.starts_with(b"{") {
+            return Ok(Err(String::from_utf8_lossy(&body).trim().to_owned()));
+        }
+        Err(error_of(status, &body))
+    }
+
+    async fn request<T: Parsed>(
+        &self,
+        request: hyper::http::request::Builder,
+        body: Vec<u8>,
+    ) -> Result<T, RequestError> {
+        let (status, body) = self.send(request, body, self.timeout, MAX_LIST_LEN).await?;
+        if !status.is_success() {
+            return Err(error_of(status, &body));
+        }
+        parse(body).await
+    }
+
+    async fn send(
+        &self,
+        request: hyper::http::request::Builder,
+        body: Vec<u8>,
+        time_limit: Duration,
+        max_len: usize,
+    ) -> Result<(StatusCode, Bytes), RequestError> {
+        let exchange = async {
+            let request = request.body(Body::from(body)).map_err(|error| error.to_string())?;
+            let response = self.client.send(request).await.map_err(|error| explain(&error))?;
+            let status = response.status();
+            let body = Limited::new(response.into_body(), max_len).collect().await;
+            Ok((status, body.map_err(|error| explain(&*error))?.to_bytes()))
+        };
+        let answer = tokio::time::timeout(time_limit, exchange).await;
+        let answer = answer.unwrap_or_else(|_| Err(format!("no response within {time_limit:?}")));
+        answer.map_err(RequestError::Failed)
+    }
+}
+
+/// What an answer can be parsed into.
+pub(crate) trait Parsed: DeserializeOwned + Send + 'static {}
+
+impl<T: DeserializeOwned + Send + 'static> Parsed for T {}
+
+/// Parses on another thread, so that large lists are parsed side by side, and no time limit of
+/// another request passes meanwhile.
+async fn parse<T: Parsed>(body: Bytes) -> Result<T, RequestError> {
+    let parsed = tokio::task::spawn_blocking(move || serde_json::from_slice(&body)).await;
+    let parsed = parsed.map_err(|error| RequestError::Failed(error.to_string()))?;
+    parsed.map_err(|error| RequestError::Failed(format!("unexpected answer: {error}")))
+}
+
+fn error_of(status: StatusCode, body: &[u8]) -> RequestError {
+    let object: Value = serde_json::from_slice(body).unwrap_or_default();
+    let message = object.get("message").and_then(Value::as_str);
+    let message = message.map_or_else(|| status.to_string(), str::to_owned);
+    match status {
+        StatusCode::FORBIDDEN => RequestError::Forbidden(message),
+        StatusCode::NOT_FOUND => RequestError::NotFound(message),
+        _ if status.is_client_error() => RequestError::Refused(message),
+        _ => RequestError::Failed(message),
+    }
+}
+
+fn context_namespace(args: &Args<'_>) -> Option<String> {
+    let read =
+        args.kubeconfigs.explicit.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from);
+    let Ok(kubeconfig) = read else { return pod_namespace() };
+    let name = args.kubeconfigs.context.clone().or(kubeconfig.current_context)?;
+    let named = kubeconfig.contexts.into_iter().find(|context| context.name == name)?;
+    named.context?.namespace.filter(|namespace| !namespace.is_empty())
+}
+
+/// Returns the path of the objects of `resource` in `namespace`. `group` is such as `/api/v1`.
+pub(crate) fn list_path(group: &str, resource: &str, namespace: &str) -> String {
+    format!("{group}/namespaces/{}/{resource}", encode(namespace))
+}
+
+pub(crate) fn object_path(group: &str, resource: &str, key: &ObjectKey) -> String {
+    format!("{}/{}", list_path(group, resource, &key.namespace), encode(&key.name))
+}
+
+pub(crate) fn node_path(name: &str) -> String {
+    format!("/api/v1/nodes/{}", encode(name))
+}
+
+/// Escapes a part of a URL. Some names are from settings of pods, and may be anything.
+fn encode(text: &str) -> String {
+    let mut encoded = String::new();
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
+            encoded.push(char::from(byte));
+        } else {
+            encoded.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    encoded
+}

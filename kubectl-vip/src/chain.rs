@@ -1,0 +1,361 @@
+//! The chain of a Service: each thing that has to be right before a client gets an answer.
+//!
+//! A link has up to three sources: the objects of the cluster, what the nodes answer, and the
+//! condition of the Service. The first two also work for 0.4.0, and where no program may write.
+
+mod allocation;
+mod announcement;
+
+use crate::facts::Facts;
+use crate::facts::answers::{BgpStatus, NodeStatus, ServiceStatus};
+use crate::facts::pods::{ServiceSettings, Workload};
+use crate::facts::service::{Condition, ServiceFacts};
+use crate::output::Level;
+use ipam::pools_report::WaitingService;
+use serde::Serialize;
+use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
+use types::address::Vip;
+use types::pools::Pool;
+use types::text::short_list;
+
+/// The links, in the order of the chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum LinkName {
+    Service,
+    Pool,
+    Address,
+    Candidates,
+    Owner,
+    Routes,
+    Endpoints,
+    Status,
+}
+
+impl LinkName {
+    pub(crate) const fn word(self) -> &'static str {
+        match self {
+            Self::Service => "service",
+            Self::Pool => "pool",
+            Self::Address => "address",
+            Self::Candidates => "candidates",
+            Self::Owner => "owner",
+            Self::Routes => "routes",
+            Self::Endpoints => "endpoints",
+            Self::Status => "status",
+        }
+    }
+
+    /// Returns the link that the reason of a Warning Event is about.
+    fn of_reason(reason: &str) -> Self {
+        match reason {
+            "UnknownAnnotation" | "LimitExceeded" | "InterfaceInvalid" => Self::Service,
+            "NoPool"
+            | "UnknownPool"
+            | "PoolEmpty"
+            | "PoolSyntax"
+            | "FamilyUnavailable"
+            | "DualStackPoolMissing"
+            | "Exhausted"
+            | "OutsidePool" => Self::Pool,
+            "StaticInvalid" | "StaticConflict" | "NotAllowed" | "CloudRequestFailed"
+            | "RequestNotMet" | "AddressConflict" | "AddressInvalid" | "AddressTaken"
+            | "AddressShared" | "AwaitsDHCP" | "DHCPRefused" | "NameNotResolved" => Self::Address,
+            "NodeUnknown" | "InterfaceIgnored" => Self::Candidates,
+            "OutsideSubnets"
+            | "NoBGPPeer"
+            | "RouteIgnored"
+            | "NoCommonNode"
+            | "GatewayNotUsed"
+            | "CloudAssignmentFailed"
+            | "NetworkSetupFailed" => Self::Routes,
+            "NoEndpoints" => Self::Endpoints,
+            // NoAddress, NotAnnounced, NoAnnouncer and AnnouncerStopped have many causes. At the
+            // end of the chain they leave the first place to the link that knows which.
+            _ => Self::Status,
+        }
+    }
+
+    /// Returns the link and the reason for a `cause` in `/status`.
+    fn of_cause(cause: &str) -> (Self, &'static str) {
+        match cause {
+            "class" => (Self::Service, "WrongClass"),
+            "ignored" | "deleting" => (Self::Service, "Ignored"),
+            "limitExceeded" => (Self::Service, "LimitExceeded"),
+            "interfaceInvalid" => (Self::Service, "InterfaceInvalid"),
+            "addressInvalid" => (Self::Address, "AddressInvalid"),
+            "addressTaken" => (Self::Address, "AddressTaken"),
+            "notAllowed" => (Self::Address, "NotAllowed"),
+            "noEndpoints" => (Self::Endpoints, "NoEndpoints"),
+            "interface" | "noCandidate" | "poolUnknown" | "modeUnsupported" | "starting" => {
+                (Self::Candidates, "NotAnnounced")
+            }
+            _ => (Self::Address, "NoAddress"),
+        }
+    }
+}
+
+/// One link of a chain.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct Link {
+    pub(crate) level: Level,
+    /// One word, as in Events; empty if nothing is wrong.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(crate) reason: String,
+    /// What was found, and if it is wrong what to do.
+    pub(crate) message: String,
+    /// What other sources say.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) details: Vec<String>,
+}
+
+impl Link {
+    fn new(level: Level, reason: &str, message: impl Into<String>) -> Self {
+        Self { level, reason: reason.to_owned(), message: message.into(), details: Vec::new() }
+    }
+
+    fn ok(message: impl Into<String>) -> Self {
+        Self::new(Level::Ok, "", message)
+    }
+
+    fn skipped(message: impl Into<String>) -> Self {
+        Self::new(Level::Skipped, "", message)
+    }
+
+    fn unknown(message: impl Into<String>) -> Self {
+        Self::new(Level::Unknown, "", message)
+    }
+
+    fn fails(reason: &str, message: impl Into<String>) -> Self {
+        Self::new(Level::Fails, reason, message)
+    }
+
+    /// Adds a problem from another source. The worse one comes first.
+    fn add(&mut self, mut other: Self) {
+        if other.level > self.level {
+            std::mem::swap(self, &mut other);
+        }
+        let says_more = other.level == self.level && other.message.contains(&self.message);
+        let is_known =
+            [&self.message].into_iter().chain(&self.details).any(|it| it.contains(&other.message));
+        if says_more {
+            self.message = other.message;
+        } else if other.level.is_wrong() && !is_known {
+            self.details.push(other.message);
+        }
+        self.details.append(&mut other.details);
+    }
+}
+
+/// The chain of one Service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Chain {
+    pub(crate) addresses: Vec<IpAddr>,
+    /// The key of the pool of its first address.
+    pub(crate) pool: Option<String>,
+    /// `None` also where all nodes announce it.
+    pub(crate) owner: Option<String>,
+    /// It is left to another program on purpose, or is being deleted.
+    pub(crate) is_left_alone: bool,
+    pub(crate) links: BTreeMap<LinkName, Link>,
+}
+
+impl Chain {
+    /// Returns the first link that fails, else the first with a warning.
+    pub(crate) fn first_broken(&self) -> Option<(LinkName, &Link)> {
+        let with = |level| self.links.iter().find(|(_, link)| link.level == level);
+        let (name, link) = with(Level::Fails).or_else(|| with(Level::Warning))?;
+        Some((*name, link))
+    }
+
+    fn fails(&self) -> bool {
+        self.links.values().any(|link| link.level == Level::Fails)
+    }
+
+    fn add(&mut self, name: LinkName, link: Link) {
+        match self.links.get_mut(&name) {
+            Some(known) => known.add(link),
+            None => drop(self.links.insert(name, link)),
+        }
+    }
+}
+
+/// A workload with what all Services need to know of its pods.
+struct Health<'a> {
+    workload: &'a Workload,
+    ready: Vec<&'a str>,
+    /// A sentence for each fault of its pods.
+    faults: Vec<String>,
+}
+
+/// The facts, indexed: a chain costs the same with any number of Services and nodes.
+pub(crate) struct Diagnosis<'a> {
+    facts: &'a Facts,
+    /// Those that serve Services.
+    announcers: Vec<(Health<'a>, &'a ServiceSettings)>,
+    providers: Vec<Health<'a>>,
+    waiting: HashMap<(&'a str, &'a str), &'a WaitingService>,
+    /// The answers of those announcers, each with its node.
+    statuses: Vec<(&'a str, &'a NodeStatus)>,
+    sessions: Vec<(&'a str, &'a BgpStatus)>,
+    /// Whether each of them that runs has told its sessions.
+    has_all_sessions: bool,
+}
+
+/// A Service, with what several links need.
+struct Subject<'a> {
+    facts: &'a ServiceFacts,
+    addresses: Vec<IpAddr>,
+    pool: Option<&'a Pool>,
+    /// The announcers that serve it.
+    announcers: Vec<&'a (Health<'a>, &'a ServiceSettings)>,
+    /// Why the cloud provider gives it no address.
+    waiting: Option<&'a WaitingService>,
+}
+
+impl<'a> Diagnosis<'a> {
+    pub(crate) fn new(facts: &'a Facts) -> Self {
+        let health = |workload: &'a Workload| {
+            let faults = facts.faults_of(workload).into_iter();
+            let ready = workload.pods.iter().filter(|pod| facts.fault_of(pod).is_none());
+            Health {
+                workload,
+                ready: ready.map(|pod| pod.place()).collect(),
+                faults: faults.map(|(fault, on)| format!("{}: {fault}", short_list(on))).collect(),
+            }
+        };
+        let serving = facts.announcers().filter(|workload| workload.services.is_some());
+        let pods = serving.clone().flat_map(|workload| &workload.pods);
+        let answers =
+            pods.clone().filter_map(|pod| Some((&*pod.node, facts.answers.get(&pod.key)?)));
+        let sessions: Vec<_> =
+            answers.clone().filter_map(|(node, it)| Some((node, it.bgp.as_ref()?))).collect();
+        let running = pods.filter(|pod| pod.stopped.is_none() && !facts.is_lost(&pod.node));
+        let waiting = facts.pools.report.iter().flat_map(|report| &report.waiting);
+        Self {
+            facts,
+            announcers: serving
+                .filter_map(|it| Some((health(it), it.services.as_ref()?)))
+                .collect(),
+            providers: facts.providers().map(health).collect(),
+            waiting: waiting.map(|it| ((it.namespace.as_str(), it.name.as_str()), it)).collect(),
+            statuses: answers.filter_map(|(node, it)| Some((node, it.status.as_ref()?))).collect(),
+            has_all_sessions: !sessions.is_empty() && sessions.len() == running.count(),
+            sessions,
+        }
+    }
+
+    pub(crate) fn chain(&self, service: &ServiceFacts) -> Chain {
+        let subject = self.subject(service);
+        let mut chain = Chain {
+            addresses: subject.addresses.clone(),
+            pool: subject.pool.map(|pool| pool.key.clone()),
+            owner: None,
+            is_left_alone: false,
+            links: BTreeMap::new(),
+        };
+        allocation::add_service(self, &subject, &mut chain);
+        // The other links would describe what is not meant to happen.
+        if chain.fails() {
+            return chain;
+        }
+        allocation::add_pool(self, &subject, &mut chain);
+        allocation::add_address(self, &subject, &mut chain);
+        announcement::add_candidates(self, &subject, &mut chain);
+        // Before the owner: a Service without endpoints rightly has none.
+        announcement::add_endpoints(self, &subject, &mut chain);
+        if let Some(refusal) = self.refusal_of_nodes(&subject) {
+            let (name, reason) = LinkName::of_cause(&refusal.cause);
+            chain.add(name, Link::fails(reason, &*refusal.why));
+        }
+        add_findings_of_doctor(service, &mut chain);
+        let problem = service.condition.as_ref().filter(|it| !it.is_good()).map(link_of_condition);
+        let (early, late) = match problem {
+            Some((name, link)) if name < LinkName::Owner => (Some((name, link)), None),
+            other => (None, other),
+        };
+        early.into_iter().for_each(|(name, link)| chain.add(name, link));
+        announcement::add_owner(self, &subject, &mut chain);
+        announcement::add_routes(self, &subject, &mut chain);
+        announcement::add_status(&subject, &mut chain);
+        late.into_iter().for_each(|(name, link)| chain.add(name, link));
+        chain
+    }
+
+    fn subject(&'a self, facts: &'a ServiceFacts) -> Subject<'a> {
+        let service = &facts.service;
+        let announcers: Vec<_> =
+            self.announcers.iter().filter(|(_, settings)| settings.serves(service)).collect();
+        let mut addresses = facts.addresses();
+        // Then kube-vip announces what another controller writes into the status.
+        if addresses.is_empty() && announcers.iter().any(|(_, settings)| !settings.writes_status) {
+            addresses = facts.published();
+        }
+        let pools = &self.facts.pools.pools;
+        let first = addresses.first().and_then(|address| Vip::new(*address).ok());
+        let pool = first.and_then(|vip| match pools.named_covering(vip) {
+            Some(named) => named.as_ref().ok(),
+            None => pools.containing(vip).next(),
+        });
+        let waiting = self.waiting.get(&(&*service.key.namespace, &*service.key.name)).copied();
+        // Without a provider nobody refuses an address that the user has chosen.
+        let waiting = waiting.filter(|_| addresses.is_empty() || self.has_provider());
+        Subject { facts, addresses, pool, announcers, waiting }
+    }
+
+    /// Returns whether a cloud provider is installed, or may be.
+    fn has_provider(&self) -> bool {
+        let Facts { provider, workloads, .. } = self.facts;
+        let is_seen = provider.workload.is_some() || provider.leader.is_some();
+        is_seen || workloads.is_none() || !self.providers.is_empty()
+    }
+
+    /// Returns why the nodes do not announce the Service, if all that have answered agree.
+    fn refusal_of_nodes(&self, subject: &Subject<'_>) -> Option<&'a ServiceStatus> {
+        let service = &subject.facts.service;
+        let key = service.key.to_string();
+        let reports = self.statuses.iter().filter_map(|(_, status)| status.services.get(&key));
+        if reports.clone().any(|report| report.announced) {
+            return None;
+        }
+        let works_elsewhere = match &subject.facts.condition {
+            Some(condition) => condition.is_true,
+            None => service
+                .options
+                .vip_host
+                .as_ref()
+                .is_some_and(|owner| self.statuses.iter().all(|(node, _)| node != owner)),
+        };
+        let says_something = |report: &&ServiceStatus| match report.cause.as_str() {
+            // These are about the node that was asked, or about one of several DaemonSets.
+            "interface" | "starting" | "addressTaken" | "class" => !works_elsewhere,
+            // The links before know more.
+            "noAddress" | "ignored" => false,
+            _ => true,
+        };
+        reports.filter(says_something).min_by_key(|report| report.cause == "class")
+    }
+}
+
+fn link_of_condition(condition: &Condition) -> (LinkName, Link) {
+    let level = if condition.is_true { Level::Warning } else { Level::Fails };
+    let message = condition.message.trim_start_matches("cloud provider: ");
+    (LinkName::of_reason(&condition.reason), Link::new(level, &condition.reason, message))
+}
+
+/// Adds what only `kube-vip doctor` knows in 0.4.0: a foreign subnet, and who else has the address.
+fn add_findings_of_doctor(service: &ServiceFacts, chain: &mut Chain) {
+    for finding in &service.findings {
+        let level = if finding.level == "fails" { Level::Fails } else { Level::Warning };
+        let (name, reason) = match finding.check.as_str() {
+            "subnet" => (LinkName::Routes, "OutsideSubnets"),
+            "conflict" => (LinkName::Address, "AddressConflict"),
+            _ => (LinkName::Routes, "NotAnnounced"),
+        };
+        chain.add(
+            name,
+            Link::new(level, reason, format!("{}: {}", finding.message, finding.remedy)),
+        );
+    }
+}

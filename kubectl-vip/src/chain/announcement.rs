@@ -1,0 +1,287 @@
+//! The links after the address: who may announce it, who does, how, and to which pods it leads.
+
+use crate::chain::{Chain, Diagnosis, Link, LinkName, Subject};
+use crate::facts::answers::{Group, GroupAddress, Session};
+use crate::output::{Level, count};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use types::annotations::WITHOUT_ENDPOINTS;
+use types::kubernetes::TrafficPolicy;
+use types::pools::{AnnounceMode, PeerAddress};
+use types::text::short_list;
+
+impl Subject<'_> {
+    /// Returns what its pool says about the protocol.
+    fn mode_of_pool(&self) -> Option<AnnounceMode> {
+        self.pool?.announcement.as_ref()?.announce
+    }
+
+    fn is_left_unannounced(&self) -> bool {
+        let reason = self.facts.condition.as_ref().map(|condition| condition.reason.as_str());
+        self.mode_of_pool() == Some(AnnounceMode::None) || reason == Some("Allocated")
+    }
+
+    fn uses_bgp(&self) -> bool {
+        let by_settings = || self.announcers.iter().any(|(_, settings)| settings.bgp);
+        self.mode_of_pool().map_or_else(by_settings, AnnounceMode::has_bgp)
+    }
+}
+
+pub(super) fn add_candidates(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>, chain: &mut Chain) {
+    let facts = diagnosis.facts;
+    let all = subject.announcers.iter().map(|(health, _)| health);
+    let faults = all.clone().flat_map(|health| health.faults.iter().cloned());
+    let mut link = if facts.workloads.is_none() {
+        Link::unknown("the pods of kube-vip cannot be listed")
+    } else if subject.announcers.is_empty() {
+        no_announcer(diagnosis)
+    } else if let Some(message) = all.clone().find_map(|it| it.workload.denied_message()) {
+        Link::fails("MissingRights", message)
+    } else if all.clone().all(|health| health.ready.is_empty()) {
+        let faults = faults.collect::<Vec<_>>().join("; ");
+        let link = Link::fails("NoAnnouncer", format!("no pod of kube-vip is ready; {faults}"));
+        return chain.add(LinkName::Candidates, link);
+    } else {
+        let first = subject.addresses.first();
+        let mut statuses = diagnosis.statuses.iter();
+        match first.and_then(|ip| statuses.find_map(|(_, status)| status.candidates_of(*ip))) {
+            Some(candidates) => {
+                let mut link = Link::ok(short_list(candidates.nodes.iter().flatten()));
+                let lacking = candidates.lacking.iter();
+                link.details.extend(
+                    lacking.map(|(what, on)| format!("{}: without {what}", short_list(on))),
+                );
+                link
+            }
+            None => {
+                let lists = all.filter(|it| !it.ready.is_empty()).map(|it| short_list(&it.ready));
+                Link::ok(format!("kube-vip is ready on {}", lists.collect::<Vec<_>>().join("; ")))
+            }
+        }
+    };
+    link.details.extend(faults);
+    chain.add(LinkName::Candidates, link);
+}
+
+fn no_announcer(diagnosis: &Diagnosis<'_>) -> Link {
+    if let Some(leader) = &diagnosis.facts.announcer_leader {
+        return Link::unknown(format!(
+            "no pod of kube-vip was found, but {leader} holds its Lease"
+        ));
+    }
+    let message = match diagnosis.facts.announcers().next() {
+        Some(other) => format!("kube-vip ({}) serves no Services: set svc_enable=true", other.name),
+        None => {
+            "no pod of kube-vip was found: apply manifests/announcer.yaml, or see with kubectl \
+                 describe why its DaemonSet has none"
+                .to_owned()
+        }
+    };
+    Link::fails("NoAnnouncer", message)
+}
+
+pub(super) fn add_endpoints(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>, chain: &mut Chain) {
+    let service = &subject.facts.service;
+    let is_local = service.traffic_policy == TrafficPolicy::Local;
+    let link = match diagnosis.facts.endpoints.get(&service.key) {
+        None => Link::unknown("its EndpointSlices cannot be read"),
+        Some(it) if it.serving > 0 && it.nodes.is_empty() => {
+            Link::ok(format!("{} ready", it.serving))
+        }
+        Some(it) if it.serving > 0 => {
+            let policy =
+                if is_local { "; only these nodes can serve it (policy Local)" } else { "" };
+            Link::ok(format!(
+                "{} of {} ready, on {}{policy}",
+                it.serving,
+                it.total,
+                short_list(&it.nodes)
+            ))
+        }
+        Some(_) if service.options.without_endpoints && !is_local => {
+            Link::ok(format!("none is ready, which {WITHOUT_ENDPOINTS} allows"))
+        }
+        Some(it) if it.total > 0 => Link::fails(
+            "NoEndpoints",
+            format!("no endpoints are ready, of {}: check its pods and their probes", it.total),
+        ),
+        Some(_) => Link::fails("NoEndpoints", "no endpoints: check its pods and its selector"),
+    };
+    chain.add(LinkName::Endpoints, link);
+}
+
+/// Returns the group of `address` as its owner sees it, else as any node that knows an owner does.
+fn group_of<'a>(
+    diagnosis: &Diagnosis<'a>,
+    address: IpAddr,
+) -> Option<(&'a Group, &'a GroupAddress)> {
+    let views = diagnosis.statuses.iter().filter_map(|(_, status)| status.group_of(address));
+    views.min_by_key(|(group, _)| (!group.ours, group.owner.is_none()))
+}
+
+pub(super) fn add_owner(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>, chain: &mut Chain) {
+    let recorded = subject.facts.service.options.vip_host.as_ref();
+    let Some(address) = subject.addresses.first().filter(|_| !subject.is_left_unannounced()) else {
+        return chain.add(LinkName::Owner, Link::skipped("nothing is announced"));
+    };
+    let group = group_of(diagnosis, *address);
+    let routed = diagnosis.statuses.iter().find_map(|(_, status)| status.routed.get(address));
+    chain.owner = group.and_then(|(group, _)| group.owner.as_ref()).or(recorded).cloned();
+    let link = match (group, routed, &chain.owner) {
+        (Some((group, entry)), _, Some(owner)) if group.owner.is_some() => {
+            owner_by_nodes(subject, group, entry, owner)
+        }
+        (_, Some(routed), _) if routed.node_count > 0 => {
+            let names = short_list(routed.nodes.iter().map(|it| &it.node));
+            Link::ok(format!(
+                "none is elected: {} can announce it ({names})",
+                count(routed.node_count, "node")
+            ))
+        }
+        _ if chain.fails() => Link::skipped("none is known"),
+        (_, _, Some(owner)) if diagnosis.facts.is_lost(owner) => Link::fails(
+            "OwnerLost",
+            format!(
+                "its owner {owner} is not ready, and no node has taken over: run kubectl vip doctor"
+            ),
+        ),
+        (_, _, Some(owner)) => Link::ok(format!("{owner}, by the annotation of the Service")),
+        // A node in another segment never learns of the owner.
+        (Some(_), _, None) if subject.facts.published().is_empty() => Link::fails(
+            "NoOwner",
+            "no node owns the address, as when the nodes do not hear each other: run kubectl vip doctor",
+        ),
+        _ => Link::unknown("no node has said"),
+    };
+    chain.add(LinkName::Owner, link);
+}
+
+fn owner_by_nodes(subject: &Subject<'_>, group: &Group, entry: &GroupAddress, owner: &str) -> Link {
+    let address = entry.address;
+    let is_missing = group.ours && !group.routed && !entry.here;
+    if is_missing && !subject.facts.published().contains(&address) {
+        let message = format!(
+            "{owner} has not configured {address}, usually because another host answers for it: \
+             use another address, or find that host with kubectl vip doctor"
+        );
+        return Link::fails("AddressConflict", message);
+    }
+    if group.owner_silent {
+        let message =
+            format!("{owner} sends no hellos, and no node has taken over: run kubectl vip doctor");
+        return Link::fails("OwnerLost", message);
+    }
+    match &group.next {
+        Some(next) => Link::ok(format!("{owner}; {next} takes over if it fails")),
+        None => Link::ok(format!("{owner}; no other node can take over")),
+    }
+}
+
+pub(super) fn add_routes(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>, chain: &mut Chain) {
+    let is_broken_before = chain
+        .links
+        .iter()
+        .any(|(name, link)| link.level == Level::Fails && *name != LinkName::Routes);
+    let address = subject.addresses.first().copied();
+    let link = match address {
+        _ if subject.is_left_unannounced() => Link::skipped("its pool has announce: none"),
+        Some(_) if subject.uses_bgp() && !is_broken_before => bgp_routes(diagnosis, subject),
+        Some(address) if !is_broken_before => match group_of(diagnosis, address) {
+            Some((group, _)) if !group.routed => {
+                let protocol = if address.is_ipv4() { "ARP" } else { "NDP" };
+                Link::ok(format!("layer 2: {protocol} on {}", group.interface))
+            }
+            _ if subject.announcers.iter().any(|(_, settings)| settings.routing_table) => {
+                Link::ok("in a routing table of the nodes; their routing daemon is not checked")
+            }
+            _ => Link::unknown("no node has said"),
+        },
+        _ => Link::skipped("not checked"),
+    };
+    chain.add(LinkName::Routes, link);
+}
+
+/// Returns the addresses of the peers that the pool names; `None` if any peer may be meant.
+fn peers_of_pool(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>) -> Option<BTreeSet<String>> {
+    let names = &subject.pool?.announcement.as_ref()?.peers;
+    let peers = diagnosis.facts.pools.pools.peers().filter(|(name, _)| names.contains(*name));
+    let addresses = peers.map(|(_, peer)| match &peer.as_ref().ok()?.address {
+        PeerAddress::Ip(address) => Some(address.to_string()),
+        PeerAddress::Gateway | PeerAddress::Interface(_) => None,
+    });
+    addresses.collect::<Option<BTreeSet<_>>>().filter(|addresses| !addresses.is_empty())
+}
+
+fn bgp_routes(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>) -> Link {
+    let peers = peers_of_pool(diagnosis, subject);
+    let is_meant = |session: &&Session| peers.as_ref().is_none_or(|it| it.contains(&session.peer));
+    let mut advertising: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    let mut failing: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
+    for (node, status) in &diagnosis.sessions {
+        for session in status.peers.iter().filter(is_meant) {
+            if let Some(fault) = session.fault() {
+                failing.entry((&session.peer, fault)).or_default().push(node);
+            } else if subject.addresses.iter().any(|address| session.advertises(*address)) {
+                advertising.entry(&session.peer).or_default().push(node);
+            }
+        }
+    }
+    let mut faults = failing.into_iter().map(|((peer, fault), nodes)| {
+        format!("no BGP session of {} with {peer}: {fault}", short_list(nodes))
+    });
+    let routes =
+        advertising.iter().map(|(peer, nodes)| format!("to {peer} from {}", short_list(nodes)));
+    let routes = routes.collect::<Vec<_>>().join("; ");
+    let is_unreachable = routes.is_empty() && diagnosis.has_all_sessions;
+    let mut link = match faults.next() {
+        Some(fault) if is_unreachable => Link::fails("BGPSessionFailed", fault),
+        Some(fault) => Link::new(Level::Warning, "BGPSessionFailed", fault),
+        None if is_unreachable => Link::fails(
+            "NoBGPPeer",
+            "no node advertises it to a BGP peer: compare its pool and the peers with kubectl vip check",
+        ),
+        None if routes.is_empty() => return Link::unknown("BGP, from nodes that have not said"),
+        None => return Link::ok(format!("BGP {routes}")),
+    };
+    link.details.extend(faults);
+    link.details.extend((!routes.is_empty()).then(|| format!("it is advertised {routes}")));
+    link
+}
+
+/// The last link: whether the status, from which kube-proxy and users learn the address, has it.
+pub(super) fn add_status(subject: &Subject<'_>, chain: &mut Chain) {
+    let facts = subject.facts;
+    let published = facts.published();
+    let foreign = published.iter().filter(|address| !subject.addresses.contains(address));
+    let foreign: Vec<_> =
+        foreign.map(ToString::to_string).chain(facts.host_names.clone()).collect();
+    let is_ours_to_write = subject.announcers.iter().all(|(_, settings)| settings.writes_status);
+    let lacks_address = subject.addresses.iter().any(|address| !published.contains(address));
+    let link = if !is_ours_to_write {
+        Link::skipped("kube-vip leaves it to another controller (disable_service_updates)")
+    } else if !foreign.is_empty() && !facts.other_writers.is_empty() {
+        let (writers, foreign) = (short_list(&facts.other_writers), short_list(foreign));
+        let message = format!(
+            "{writers} has written {foreign} into it: if that is a second load balancer, such as \
+             ServiceLB of k3s or MetalLB, turn it off or give each its own loadBalancerClass"
+        );
+        Link::fails("UpdateUndone", message)
+    } else if chain.fails() {
+        Link::skipped("not checked")
+    } else if facts.condition.as_ref().is_some_and(|condition| !condition.is_true) {
+        // The condition itself follows.
+        Link::skipped("its condition is False")
+    } else if published.is_empty() || lacks_address {
+        let has = if foreign.is_empty() { "no address".to_owned() } else { short_list(foreign) };
+        let message = format!(
+            "it has {has}: if this lasts, look for a second load balancer that writes it, and \
+             read the log of kube-vip"
+        );
+        Link::fails("NotInStatus", message)
+    } else {
+        let condition =
+            if facts.condition.is_some() { ", and kube-vip.io/Ready is True" } else { "" };
+        Link::ok(format!("it has {}{condition}", short_list(published)))
+    };
+    chain.add(LinkName::Status, link);
+}

@@ -1,0 +1,141 @@
+//! A Service, with what its status says, and its endpoints.
+
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use serde_json::Value;
+use shared::convert::convert_service;
+use shared::convert::service_without_managed_fields::ServiceObject;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use types::address::{AddressRequest, AddressSource};
+use types::annotations::FIELD_MANAGER;
+use types::kubernetes::{Protocol, Service};
+
+const READY: &str = "kube-vip.io/Ready";
+/// The reasons of a true condition that are no warning.
+const GOOD_REASONS: [&str; 2] = ["Announced", "Allocated"];
+
+/// A Service of any type.
+#[derive(Debug, Clone)]
+pub(crate) struct ServiceFacts {
+    pub(crate) service: Service,
+    /// There is none before 0.5.0, and none where the programs may not write.
+    pub(crate) condition: Option<Condition>,
+    /// Host names in its status. We write only addresses.
+    pub(crate) host_names: Vec<String>,
+    /// Other programs that have written `status.loadBalancer`; read only for a single Service.
+    pub(crate) other_writers: Vec<String>,
+    /// What `kube-vip doctor` says about its addresses; asked only if there is no condition.
+    pub(crate) findings: Vec<DoctorFinding>,
+}
+
+/// The condition `kube-vip.io/Ready`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Condition {
+    pub(crate) is_true: bool,
+    pub(crate) reason: String,
+    pub(crate) message: String,
+}
+
+impl Condition {
+    pub(crate) fn is_good(&self) -> bool {
+        self.is_true && GOOD_REASONS.contains(&self.reason.as_str())
+    }
+}
+
+/// A finding of `kube-vip doctor`, as all versions print it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize)]
+#[serde(default)]
+pub(crate) struct DoctorFinding {
+    pub(crate) level: String,
+    pub(crate) check: String,
+    pub(crate) message: String,
+    pub(crate) effect: String,
+    pub(crate) remedy: String,
+}
+
+impl ServiceFacts {
+    pub(crate) fn new(object: ServiceObject) -> Self {
+        let status = object.status.as_ref();
+        let mut conditions = status.into_iter().flat_map(|it| it.conditions.iter().flatten());
+        let condition = conditions.find(|it| it.type_ == READY).map(|found| Condition {
+            is_true: found.status == "True",
+            reason: found.reason.clone(),
+            message: found.message.clone(),
+        });
+        let entries = status.and_then(|it| it.load_balancer.as_ref()?.ingress.as_ref());
+        let named = entries.into_iter().flatten().filter(|entry| entry.ip.is_none());
+        Self {
+            condition,
+            host_names: named.filter_map(|entry| entry.hostname.clone()).collect(),
+            other_writers: Vec::new(),
+            findings: Vec::new(),
+            service: convert_service(object),
+        }
+    }
+
+    /// The same for the whole object, whose `managedFields` say who has written the status.
+    pub(crate) fn with_writers(object: Value) -> serde_json::Result<Self> {
+        let entries = object.pointer("/metadata/managedFields").and_then(Value::as_array);
+        let writers = entries.into_iter().flatten().filter_map(|entry| {
+            entry.pointer("/fieldsV1/f:status/f:loadBalancer/f:ingress")?;
+            entry.get("manager")?.as_str().filter(|manager| *manager != FIELD_MANAGER)
+        });
+        let other_writers = writers.map(str::to_owned).collect();
+        Ok(Self { other_writers, ..Self::new(serde_json::from_value(object)?) })
+    }
+
+    /// Returns the addresses in its status.
+    pub(crate) fn published(&self) -> Vec<IpAddr> {
+        self.service.ingress.iter().map(|entry| entry.ip).collect()
+    }
+
+    /// Returns whether an address comes from DHCP or DNS, so that only the status has it.
+    pub(crate) fn has_dynamic_address(&self) -> bool {
+        let is_fixed = |it: &AddressSource| matches!(it.request(), Some(AddressRequest::Vip(_)));
+        !self.service.address_sources().unwrap_or_default().iter().all(is_fixed)
+    }
+
+    /// Returns the addresses that it was given or asks for.
+    pub(crate) fn addresses(&self) -> Vec<IpAddr> {
+        if self.has_dynamic_address() {
+            return self.published();
+        }
+        let requests = self.service.requested_addresses().unwrap_or_default();
+        requests.iter().filter_map(|request| Some(request.vip()?.ip())).collect()
+    }
+
+    pub(crate) fn tcp_ports(&self) -> impl Iterator<Item = u16> {
+        let ports = self.service.ports.iter();
+        ports.filter(|port| port.protocol == Protocol::Tcp).map(|port| port.port)
+    }
+}
+
+/// The endpoints of a Service.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Endpoints {
+    pub(crate) total: usize,
+    /// Those that get traffic.
+    pub(crate) serving: usize,
+    /// The nodes of these.
+    pub(crate) nodes: BTreeSet<String>,
+}
+
+impl Endpoints {
+    pub(crate) fn new(slices: &[EndpointSlice]) -> Self {
+        // With two families each pod is in two slices.
+        let first_family = slices.iter().map(|slice| &slice.address_type).min();
+        let slices = slices.iter().filter(|slice| Some(&slice.address_type) == first_family);
+        let mut all = Self::default();
+        for endpoint in slices.flat_map(|slice| &slice.endpoints) {
+            all.total += 1;
+            // discovery.k8s.io/v1: an absent `serving` is `ready`, and an absent `ready` is true.
+            let conditions = endpoint.conditions.as_ref();
+            let is_ready = conditions.and_then(|it| it.ready).unwrap_or(true);
+            if is_ready || conditions.and_then(|it| it.serving) == Some(true) {
+                all.serving += 1;
+                all.nodes.extend(endpoint.node_name.clone());
+            }
+        }
+        all
+    }
+}
