@@ -201,7 +201,7 @@ async fn current_owner(api: &Api, plan: &Plan) -> Option<String> {
 impl Report for Outcome {
     fn text(&self, style: Style) -> String {
         let address = self.address.ip();
-        let level = if self.ok { Level::Ok } else { Level::Fails };
+        let level = if self.ok || self.to.is_some() { Level::Ok } else { Level::Fails };
         let mut text = style.row(
             level,
             &match (&self.from, &self.to) {

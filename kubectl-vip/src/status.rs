@@ -222,6 +222,14 @@ fn pool_rows(facts: &Facts) -> Vec<Row> {
     pools.filter(|pool| pool.shadowed_by.is_none()).map(row).collect()
 }
 
+/// Says `text`, unless the pods that would know cannot be listed.
+fn nothing_found(facts: &Facts, text: &str) -> Row {
+    match facts.workloads {
+        Some(_) => (Level::Skipped, text.to_owned()),
+        None => (Level::Unknown, "not known without the pods".to_owned()),
+    }
+}
+
 fn bgp_rows(facts: &Facts) -> Vec<Row> {
     let pods = facts.announcers().flat_map(|workload| &workload.pods);
     let mut sessions: BTreeMap<(&str, Option<&str>), Vec<&str>> = BTreeMap::new();
@@ -245,7 +253,7 @@ fn bgp_rows(facts: &Facts) -> Vec<Row> {
         rows.push((Level::Unknown, format!("{asked} of {} were asked", count(all, "pod"))));
     }
     if rows.is_empty() {
-        rows.push((Level::Skipped, "no sessions".to_owned()));
+        rows.push(nothing_found(facts, "no sessions"));
     }
     rows
 }
@@ -278,7 +286,7 @@ fn control_plane_rows(facts: &Facts) -> Vec<Row> {
         );
     }
     if rows.is_empty() {
-        rows.push((Level::Skipped, "no address from kube-vip".to_owned()));
+        rows.push(nothing_found(facts, "no address from kube-vip"));
     }
     rows
 }
@@ -355,6 +363,9 @@ impl Status {
         match worst {
             Some(ServiceRow { namespace, name, level, .. }) => {
                 (*level, format!("{counted} Next: kubectl vip explain {namespace}/{name}"))
+            }
+            None if self.ok && !self.notes.is_empty() => {
+                (Level::Ok, format!("{counted} Nothing is wrong in what could be read."))
             }
             None if self.ok => (Level::Ok, format!("{counted} Nothing is wrong.")),
             None => (Level::Warning, format!("{counted} Not all is well: see the first lines.")),

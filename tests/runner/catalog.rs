@@ -70,8 +70,8 @@ pub(crate) async fn all() -> Result<Vec<Test>> {
 async fn tests_of(artifact: &Artifact) -> Result<Vec<Test>> {
     let folder = artifact.manifest_path.parent().unwrap_or(Path::new("."));
     let mut program = artifact.target.name.replace('-', "_");
-    // Both of these packages have the test programs `documentation` and `metrics`.
-    for package in ["announcer", "cloud_provider"] {
+    // The test programs of these packages have general names, such as `documentation`.
+    for package in ["announcer", "cloud_provider", "kubectl_vip"] {
         if folder.ends_with(package.replace('_', "-")) && program != package {
             program = format!("{package}::{program}");
         }
