@@ -12,7 +12,7 @@ BINARIES := $(if $(filter native,$(PLATFORM)),target/release,$(call folder_of,$(
 IMAGES := $(if $(filter native,$(PLATFORM)),target,$(BINARIES))/images
 
 BED := tests/bed/bed.sh
-PROGRAMS := kube-vip kube-vip-cloud-provider
+PROGRAMS := kube-vip kube-vip-cloud-provider kubectl-vip
 VERSION := $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' Cargo.toml)
 
 .PHONY: help build demo demo-control-plane check test test-extended soak bench lint fuzz static buildah images deb toolchain release publish release-page tag \
@@ -21,7 +21,7 @@ VERSION := $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' Cargo.toml)
 help: ## lists the targets
 	@sed -n 's/^\([a-z-]*\):[^#]*## \(.*\)/make \1#\2/p' $(MAKEFILE_LIST) | awk -F '#' '{ printf "%-25s%s\n", $$1, $$2 }'
 
-build: ## builds both programs for this machine, not optimised: target/build
+build: ## builds both programs and the plugin for this machine, not optimised: target/build
 	@tools/build.sh target/build $(PROGRAMS)
 	@echo "built: $(PROGRAMS:%=target/build/%)"
 

@@ -29,8 +29,8 @@ first_text() {
 
 # Prints NAME|VERSION|LICENCE|REPOSITORY of each crate that is linked in. The programs for amd64 have all that the others have.
 list_crates() {
-  cargo tree --quiet --locked --package announcer --package cloud-provider --target x86_64-unknown-linux-gnu --edges normal,no-proc-macro \
-    --color never --prefix none --format '{p}|{l}|{r}' |
+  cargo tree --quiet --locked --package announcer --package cloud-provider --package kubectl-vip --target x86_64-unknown-linux-gnu \
+    --edges normal,no-proc-macro --color never --prefix none --format '{p}|{l}|{r}' |
     grep -vF -e ' (/' -e ' (*)' | # our own packages, and repetitions
     sed -n 's/ v/|/p' | sort -u
 }

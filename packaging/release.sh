@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # release.sh FOLDER BINARIES...: lays out FOLDER as a release page needs it, from folders with the static binaries of one platform each:
 # these binaries, a Debian package for each platform, one image of each program for all platforms (an OCI archive), the charts, the
-# manifests, the licences, and SHA256SUMS of everything there. Images, charts and manifests name $REGISTRY (localhost).
-# Files of other versions go.
+# manifests, the plugin for krew, the licences, and SHA256SUMS of everything there. Images, charts and manifests name $REGISTRY
+# (localhost). Files of other versions go.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/common.sh
@@ -32,6 +32,7 @@ for program in "${PROGRAMS[@]}"; do
   sed -i "s#^\( *repository: \)localhost/.*#\1\"$IMAGE_REGISTRY/$program\"#" "$WORK/$program/values.yaml"
   "$HELM" package --destination "$FOLDER" "$WORK/$program" >/dev/null
 done
+packaging/krew.sh "$FOLDER" "$@"
 (cd "$FOLDER" && sha256sum -- *"$VERSION"* >SHA256SUMS)
 echo "for the release page, in $FOLDER:"
 ls "$FOLDER"

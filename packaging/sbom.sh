@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # sbom.sh FOLDER: writes what each program consists of, as CycloneDX: FOLDER/kube-vip-VERSION.cdx.json and the same for
-# kube-vip-cloud-provider.
+# kube-vip-cloud-provider and kubectl-vip.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/common.sh
@@ -16,6 +16,6 @@ export SOURCE_DATE_EPOCH # the same sources have the same SBOM
 "$CYCLONEDX" cyclonedx --quiet --manifest-path "$COPY/Cargo.toml" --format json --spec-version 1.5 --describe binaries \
   --target x86_64-unknown-linux-gnu
 mkdir -p "$1"
-for program in announcer/kube-vip cloud-provider/kube-vip-cloud-provider; do
+for program in announcer/kube-vip cloud-provider/kube-vip-cloud-provider kubectl-vip/kubectl-vip; do
   sed "s#file://$COPY#file://#g" "$COPY/${program}_bin.cdx.json" >"$1/${program#*/}-v$VERSION.cdx.json"
 done

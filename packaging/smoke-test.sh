@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# smoke-test.sh BINARIES...: starts both programs in each of these folders, those for another processor in qemu. A linker can make a
+# smoke-test.sh BINARIES...: starts the programs in each of these folders, those for another processor in qemu. A linker can make a
 # program that crashes before main, which no test of the source finds.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -24,7 +24,7 @@ expect() {
 }
 
 for folder in "$@"; do
-  for program in "${PROGRAMS[@]}"; do expect "$VERSION" "$folder/$program" --version; done
+  for program in "${PROGRAMS[@]}" "$PLUGIN"; do expect "$VERSION" "$folder/$program" --version; done
   expect "$IMAGE_REGISTRY/kube-vip:v$VERSION" "$folder/kube-vip" manifest daemonset
   echo "the programs in $folder start"
 done

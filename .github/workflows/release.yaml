@@ -8,6 +8,7 @@ permissions:
   contents: read
 env:
   REGISTRY: ghcr.io/${{ github.repository_owner }}
+  REPOSITORY_URL: ${{ github.server_url }}/${{ github.repository }}
   TAG: ${{ github.ref_name }}
 jobs:
   test:

@@ -9,6 +9,8 @@ use tests::local::{binary, root};
 use tests::scratch::ScratchFolder;
 
 const PROGRAMS: [&str; 2] = ["kube-vip", "kube-vip-cloud-provider"];
+const PLUGIN: &str = "kubectl-vip";
+const REPOSITORY_URL: &str = "https://git.example.com/team/kube-vip";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Platforms as the names of files have them, with the class and the machine of ELF.
 const PLATFORMS: [(&str, u8, u8); 3] =
@@ -29,11 +31,11 @@ pub(crate) fn release(folder: &ScratchFolder, registry: &str) -> Result<PathBuf>
     fs::create_dir(&page)?;
     fs::write(page.join("kube-vip-v0.0.1-linux-amd64"), "of another version")?;
     let mut command = Command::new(root().join("packaging/release.sh"));
-    command.env("REGISTRY", registry).arg(&page);
+    command.env("REGISTRY", registry).env("REPOSITORY_URL", REPOSITORY_URL).arg(&page);
     for (platform, class, machine) in PLATFORMS {
         let binaries = folder.join(platform);
         fs::create_dir(&binaries)?;
-        for name in PROGRAMS {
+        for name in PROGRAMS.into_iter().chain([PLUGIN]) {
             fs::write(binaries.join(name), program(class, machine))?;
         }
         command.arg(binaries);
@@ -89,6 +91,29 @@ fn check_image(archive: &Path, name: &str, program: &str, notices: &str) -> Resu
     Ok(())
 }
 
+/// Checks that the manifest for krew leads to the plugin of each platform. `sums` is SHA256SUMS.
+fn check_krew_manifest(page: &Path, sums: &str) -> Result<()> {
+    let text = fs::read_to_string(page.join(format!("{PLUGIN}-v{VERSION}.krew.yaml")))?;
+    let manifest: Value = serde_saphyr::from_str(&text)?;
+    assert_eq!(manifest["metadata"]["name"], "vip");
+    let entries = manifest["spec"]["platforms"].as_array().context("no platforms")?;
+    assert_eq!(entries.len(), PLATFORMS.len());
+    for (entry, (platform, class, machine)) in entries.iter().zip(PLATFORMS) {
+        let archive = format!("{PLUGIN}-v{VERSION}-{platform}.tar.gz");
+        assert_eq!(
+            entry["uri"],
+            format!("{REPOSITORY_URL}/releases/download/v{VERSION}/{archive}")
+        );
+        assert_eq!(entry["selector"]["matchLabels"]["arch"].as_str(), platform.split('-').nth(1));
+        let sum = entry["sha256"].as_str().context("no checksum")?;
+        ensure!(sums.contains(&format!("{sum}  {archive}\n")), "{archive} has another checksum");
+        let bin = entry["bin"].as_str().context("no program")?;
+        let packed = stdout(Command::new("tar").arg("-xzOf").arg(page.join(archive)).arg(bin))?;
+        assert_eq!(packed, program(class, machine), "{platform}");
+    }
+    Ok(())
+}
+
 /// Checks that `notices` has our licence and a text of each kind of part.
 fn check_notices(notices: &str) -> Result<()> {
     ensure!(notices.contains(&fs::read_to_string(root().join("LICENSE"))?), "ours is missing");
@@ -137,6 +162,9 @@ fn release_has_one_multi_platform_image_per_program() -> Result<()> {
         expected.extend(PLATFORMS.map(|(platform, ..)| format!("{program}-v{VERSION}-{platform}")));
     }
     expected.extend(PLATFORMS.map(|(platform, ..)| format!("kube-vip-v{VERSION}-{platform}.deb")));
+    expected
+        .extend(PLATFORMS.map(|(platform, ..)| format!("{PLUGIN}-v{VERSION}-{platform}.tar.gz")));
+    expected.push(format!("{PLUGIN}-v{VERSION}.krew.yaml"));
     let names = fs::read_dir(&page)?.map(|entry| Ok(entry?.file_name().into_string().ok()));
     let mut names: Vec<_> = names.collect::<Result<Vec<_>>>()?.into_iter().flatten().collect();
     names.sort();
@@ -146,6 +174,7 @@ fn release_has_one_multi_platform_image_per_program() -> Result<()> {
     assert_eq!(sums.lines().count(), names.len() - 1, "{sums}");
     let check = ["--check", "--strict", "--quiet", "SHA256SUMS"];
     stdout(Command::new("sha256sum").args(check).current_dir(&page))?;
+    check_krew_manifest(&page, &sums)?;
 
     let notices = fs::read_to_string(page.join(format!("NOTICES-v{VERSION}.txt")))?;
     check_notices(&notices)?;
