@@ -221,7 +221,7 @@ pool-public     IPv4     4      1      3
 }
 
 /// The shipped DaemonSet, with a pod on each of `nodes`.
-async fn install_announcer(bare: &Bare, nodes: &[&str]) -> Result<()> {
+pub(crate) async fn install_announcer(bare: &Bare, nodes: &[&str]) -> Result<()> {
     bare.apply(&root().join("manifests/announcer.yaml")).await?;
     let daemon_sets: Api<DaemonSet> = Api::namespaced(bare.client.clone(), SYSTEM);
     let template = daemon_sets.get("kube-vip-ds").await?.spec.context("no spec")?.template;

@@ -28,6 +28,7 @@ mod lease_sync_node;
 mod migration_commands;
 mod migration_from_kube_vip;
 mod named_pools;
+mod plugin;
 mod policy;
 mod reserved;
 mod service_lifecycle;

@@ -11,6 +11,7 @@ mod examples;
 mod failover;
 mod lost_nodes;
 mod planned_moves;
+mod plugin;
 mod racks_and_dmz;
 mod reboot;
 mod upgrade;

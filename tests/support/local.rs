@@ -1,6 +1,6 @@
 //! Our two programs as processes of this machine, where a test can kill them between two of their requests.
 
-use crate::process::{Running, dies_with_us};
+use crate::process::{Running, dies_with_us, kubectl};
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -53,6 +53,18 @@ fn cargo_folder() -> Result<PathBuf> {
 /// It is not built.
 pub fn program(program: &str) -> Result<Command> {
     Ok(program_at(&binary(program)?))
+}
+
+/// `kubectl` with these arguments, which finds the plugin under test.
+///
+/// # Errors
+/// It is not built.
+pub fn kubectl_with_plugin(arguments: &[&str]) -> Result<Command> {
+    let mut folders = vec![binary("kubectl-vip")?.with_file_name("")];
+    folders.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
+    let mut command = kubectl(arguments);
+    command.env("PATH", std::env::join_paths(folders)?);
+    Ok(command)
 }
 
 fn program_at(path: &Path) -> Command {
