@@ -25,6 +25,7 @@ memory          programs,kubernetes,original,speaker  500 addresses, beside the 
 processor       programs,kubernetes,speaker           processor time with 10,000 addresses, beside MetalLB
 addresses       programs,kubernetes,speaker,released  1 to 10,000 addresses and their takeover, beside MetalLB and the last release
 large-cluster   programs,kubernetes,speaker           1,000 Nodes and 10,000 Services, beside MetalLB
+plugin          programs,kubernetes                   kubectl vip status with as many, beside kubectl get
 allocator       programs,kubernetes,valgrind          the cloud provider with 10,000 Services, and one allocation
 named-pools     programs,kubernetes                   10,000 Services with 200 named pools, beside one pool
 pool-edit       programs,kubernetes                   from a larger pool to the address of a waiting Service

@@ -7,7 +7,7 @@ export BED_DEMO=1
 unset REGISTRY # the manifests name localhost
 PATH=$(tests/setup.sh path):$PATH
 
-tests/bed/bed.sh build tools/build.sh "$FOLDER" kube-vip kube-vip-cloud-provider probe "$1"
+tests/bed/bed.sh build tools/build.sh "$FOLDER" kube-vip kube-vip-cloud-provider kubectl-vip probe "$1"
 packaging/images.sh "$FOLDER/images" "$FOLDER"
 export KUBE_VIP_BIN_DIR=$FOLDER KUBE_VIP_IMAGES=$FOLDER/images
 exec tests/bed/bed.sh run tests/on-bed.sh "$FOLDER/$1"

@@ -2,7 +2,7 @@
 
 #![allow(clippy::print_stdout, reason = "a story is told on standard output")]
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use serde_json::json;
 use std::net::IpAddr;
@@ -17,7 +17,7 @@ use tests::dsr::{
     NAMED_ECHO, await_shares, count, ensure_kept, include_control_plane, local_service, open,
 };
 use tests::e2e_hosts::{CLIENT, NODES};
-use tests::local::root;
+use tests::local::{kubectl_with_plugin, root};
 use tests::lost_nodes::recovery::{PROOF_TIME, pull_cable};
 use tests::lost_nodes::{await_all_answering, await_pod_of_each_node};
 use tests::segment::capture::Capture;
@@ -43,6 +43,7 @@ async fn tell() -> Result<()> {
     println!("{}", story.kubectl(&["get", "nodes"]).await?);
     install(&story, &cluster).await?;
     let address = expose(&story, &cluster).await?;
+    show_the_status(&story).await?;
     pull_the_cable(&story, &cluster, address).await?;
     share_the_address(&story, &cluster).await?;
     say_goodbye(&story, &cluster, address).await?;
@@ -119,6 +120,15 @@ fn show(stages: &Stages, answered: Duration) {
     row("the address was announced on the wire (ARP)", stages.announced);
     row("its status said EXTERNAL-IP", stages.in_status);
     row("a client got its first answer (kube-proxy)", answered);
+}
+
+async fn show_the_status(story: &Story) -> Result<()> {
+    story.chapter("All of it on one screen");
+    println!("$ kubectl vip status");
+    // Straight to the terminal, with its colours.
+    let status = kubectl_with_plugin(&["vip", "status"])?.status().await?;
+    ensure!(status.success(), "kubectl vip status has found something wrong");
+    Ok(())
 }
 
 async fn pull_the_cable(story: &Story, cluster: &Cluster, address: IpAddr) -> Result<()> {

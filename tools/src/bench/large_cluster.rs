@@ -14,12 +14,13 @@ use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 use std::time::Duration;
+use tests::api_server::Bare;
 use tests::audit::{AuditEntry, entries};
 use tests::footprint::PodProcess;
 use tests::l2_cluster::BareSegment;
 
-const NODES: u32 = 1_000;
-const SERVICES: u32 = 10_000;
+pub(crate) const NODES: u32 = 1_000;
+pub(crate) const SERVICES: u32 = 10_000;
 /// Numbers of announcers that are measured.
 const ANNOUNCERS: [usize; 2] = [1, 20];
 /// How often a kubelet renews its Lease, and the status of its Node.
@@ -85,23 +86,24 @@ async fn add_under_load(
 }
 
 async fn create_objects(segment: &BareSegment, existing_nodes: u32) -> Result<()> {
-    let nodes = stream::iter(existing_nodes + 1..=NODES).map(|number| create_node(segment, number));
+    let nodes =
+        stream::iter(existing_nodes + 1..=NODES).map(|number| create_node(&segment.api, number));
     all(nodes.buffer_unordered(AT_ONCE)).await?;
     all(stream::iter(1..=NODES).map(|node| renew_lease(segment, node)).buffer_unordered(AT_ONCE))
         .await?;
     create_services(segment, SERVICES, NODES).await
 }
 
-async fn create_node(segment: &BareSegment, number: u32) -> Result<()> {
-    let nodes: Api<Node> = Api::all(segment.api.client.clone());
+pub(crate) async fn create_node(api: &Bare, number: u32) -> Result<()> {
+    let nodes: Api<Node> = Api::all(api.client.clone());
     let node = serde_json::from_value(json!({"metadata": {"name": node_name(number)}}))?;
     nodes.create(&PostParams::default(), &node).await?;
-    update_status(segment, number).await
+    update_status(api, number).await
 }
 
 /// Writes the status of a Node, with a new heartbeat.
-async fn update_status(segment: &BareSegment, number: u32) -> Result<()> {
-    let nodes: Api<Node> = Api::all(segment.api.client.clone());
+async fn update_status(api: &Bare, number: u32) -> Result<()> {
+    let nodes: Api<Node> = Api::all(api.client.clone());
     let image = |image: u32| {
         let name = format!("registry.example.com/team-{number}/program-{image}");
         json!({"names": [format!("{name}@sha256:{image:064x}"), format!("{name}:v1.{image}")], "sizeBytes": 1_000_000})
@@ -135,7 +137,8 @@ fn timestamp() -> Result<Value> {
 /// Renews the objects of all nodes and moves pods, until it is dropped.
 async fn change_objects(segment: &BareSegment) -> Result<()> {
     let renew = repeat(LEASE_INTERVAL / NODES, |turn| renew_lease(segment, turn % NODES + 1));
-    let update = repeat(STATUS_INTERVAL / NODES, |turn| update_status(segment, turn % NODES + 1));
+    let update =
+        repeat(STATUS_INTERVAL / NODES, |turn| update_status(&segment.api, turn % NODES + 1));
     tokio::try_join!(renew, update, move_pods(segment, SERVICES, NODES)).map(|_| ())
 }
 

@@ -21,6 +21,7 @@ mod many_services;
 mod members;
 mod named_pools;
 mod peers;
+mod plugin;
 mod pool_edit;
 mod pool_failover;
 mod reboot;
@@ -64,6 +65,7 @@ async fn measure(part: &str, report: &mut Report) -> Result<()> {
     match part {
         "allocator" => allocation(report).await,
         "large-cluster" => large_cluster::measure(report).await,
+        "plugin" => plugin::measure(report).await,
         "addresses" => many_addresses::measure(report).await,
         "processor" => many_addresses::measure_steady(report).await,
         "bgp" => bgp::measure(report).await,
