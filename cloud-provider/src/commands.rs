@@ -25,6 +25,8 @@ use shared::kube_client::KubeClientOptions;
 use std::process::ExitCode;
 use types::settings::{ParsedSettings, Setting, unknown_variables};
 
+const PROGRAM_NAME: &str = "kube-vip-cloud-provider";
+
 /// All commands. Each has a page in [`help`].
 pub const COMMANDS: [&Command; 3] = [&pools::COMMAND, &check::COMMAND, &import::COMMAND];
 
@@ -35,7 +37,7 @@ pub async fn run_command(
 ) -> Option<ExitCode> {
     let (name, rest) = arguments.split_first()?;
     let command = COMMANDS.iter().find(|command| command.name == name)?;
-    let program = help::PROGRAM.name;
+    let program = PROGRAM_NAME;
     let title = format!("{program} {name}");
     if let Some(exit_code) = cli::handle_version(rest, &title, env!("CARGO_PKG_VERSION")) {
         return Some(exit_code);

@@ -254,7 +254,10 @@ async fn list_endpoints(api: &Api, service: &ObjectKey) -> Result<Endpoints, Req
 async fn look_closer(api: &Api, facts: &mut Facts, is_single: bool) {
     let questions = questions(facts, is_single);
     let reviewed = facts.workloads.iter().flatten().take(MAX_REVIEWED_WORKLOADS);
-    let lacks_pools = facts.pools.has_no_pool();
+    // Where all Services name their addresses, nobody looks for the pools.
+    let needs_pools = facts.provider.workload.is_some()
+        || facts.services.iter().any(|service| service.addresses().is_empty());
+    let lacks_pools = needs_pools && facts.pools.has_no_pool();
     let (answers, denied, config_maps) = tokio::join!(
         join_all(questions.iter().map(|question| ask(api, question))),
         join_all(reviewed.map(|workload| denied_rights(api, workload, &facts.pools.key))),

@@ -125,6 +125,9 @@ async fn user_of_another_context_sees_the_own_namespace_and_the_missing_rights()
             "{ended:?}"
         );
     }
+    let ended = ask(PLUGIN, file.path(), "pools --context tenant", &[]).await?;
+    let guess = "using the default ConfigMap kube-system/kubevip: cannot read the workload";
+    assert!(ended.stderr.starts_with(guess), "{ended:?}");
     let ended = ask(PLUGIN, file.path(), "explain web --context tenant -o json", &[]).await?;
     let answer: Value = serde_json::from_str(&ended.stdout)?;
     assert_eq!((&answer["service"], ended.status.code()), (&json!("shop/web"), Some(1)));

@@ -141,7 +141,7 @@ async fn run(invocation: Invocation<'_>) -> ExitCode {
         Err(error) => return exit_with_usage_error(&error),
     };
     if !args.offline {
-        adopt_settings(&mut args.cluster_options).await;
+        adopt_settings(&mut args.cluster_options, invocation).await;
     }
     let result = if args.files.is_empty() {
         check_live_config_map(&args).await

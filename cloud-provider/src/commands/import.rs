@@ -65,7 +65,7 @@ async fn run(invocation: Invocation<'_>) -> ExitCode {
         Err(error) => return exit_with_usage_error(&error),
     };
     if args.files.is_empty() {
-        adopt_settings(&mut args.cluster_options).await;
+        adopt_settings(&mut args.cluster_options, invocation).await;
     }
     let options = &args.cluster_options;
     let mut messages = Messages::default();

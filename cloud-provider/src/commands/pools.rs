@@ -74,7 +74,7 @@ async fn run(invocation: Invocation<'_>) -> ExitCode {
         Ok(args) => args,
         Err(error) => return exit_with_usage_error(&error),
     };
-    adopt_settings(&mut args.cluster_options).await;
+    adopt_settings(&mut args.cluster_options, invocation).await;
     let cluster = match read_cluster(&args.cluster_options, false, args.metal.as_ref()).await {
         Ok(cluster) => cluster,
         Err(error) => {

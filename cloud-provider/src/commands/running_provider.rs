@@ -3,6 +3,7 @@
 
 use crate::commands::containers::ProgramContainer;
 use crate::commands::pools::{ListError, list_all_pages};
+use crate::commands::{Invocation, PROGRAM_NAME};
 use crate::config::{
     CLUSTER_SETTINGS, CONFIG_MAP_SETTINGS, ClusterOptions, PROVIDER_CONFIG, PROVIDER_VARIABLES,
     cluster_options,
@@ -124,20 +125,31 @@ pub fn choose<'a>(
 }
 
 /// Completes `options` from the provider of their cluster, and says which ConfigMap that reads.
-/// They stay as they are if none is found: the role of the provider's own pod lists no workloads.
-pub(super) async fn adopt_settings(options: &mut ClusterOptions) {
+/// They stay as they are if none is found.
+pub(super) async fn adopt_settings(options: &mut ClusterOptions, invocation: Invocation<'_>) {
     // The command reports a missing cluster itself.
     let Ok(connection) = connect(&options.kubeconfigs, &ApiRequestMetrics::default()).await else {
         return;
     };
-    let workloads = list(&connection.client).await.unwrap_or_default();
-    let Some((workload, completed)) = choose(&workloads, options, options.class.as_deref()) else {
+    let listed = list(&connection.client).await;
+    let workloads = listed.as_deref().unwrap_or_default();
+    if let Some((workload, completed)) = choose(workloads, options, options.class.as_deref()) {
+        let ProviderWorkload { kind, namespace, name, .. } = workload;
+        let pools = &completed.pools;
+        print_stderr(&format!(
+            "using the ConfigMap {pools}, as the {kind} {namespace}/{name} does"
+        ));
+        *options = completed;
         return;
-    };
-    let ProviderWorkload { kind, namespace, name, .. } = workload;
-    let pools = &completed.pools;
-    print_stderr(&format!("using the ConfigMap {pools}, as the {kind} {namespace}/{name} does"));
-    *options = completed;
+    }
+    // The provider's own program also runs in its pod. There the settings are right as they are,
+    // and the role lists no workloads.
+    let may_be_in_pod = invocation.program == PROGRAM_NAME;
+    let [_, name] = CONFIG_MAP_SETTINGS;
+    if !may_be_in_pod && !options.given_variables.contains_key(name.variable) {
+        let why = listed.err().unwrap_or_else(|| "no cloud provider was found".to_owned());
+        print_stderr(&format!("using the default ConfigMap {}: {why}", options.pools));
+    }
 }
 
 #[cfg(test)]
