@@ -1,46 +1,59 @@
 //! Makes VIPs reachable from this node: watches the cluster and the host, plans with `announcer-core`, and applies
 //! the plan.
 
-mod address_probes;
-pub mod admin;
-pub mod app;
-pub mod balancer;
-pub mod bfd;
-pub mod bgp;
-pub mod cloud;
-mod cluster;
+// The command line and the settings.
 pub mod commands;
 pub mod config;
+pub mod reload;
+
+// The process: its start, its tasks, and the loop from events to the plan.
+pub mod admin;
+pub mod app;
 pub mod context;
 pub mod controller;
 pub mod daemon;
-pub mod dhcp;
-pub mod dns;
-pub mod dsr;
-pub mod egress;
-pub mod election;
-pub mod fence;
-pub mod forwarding;
 mod free_memory;
-pub mod health;
 pub mod heartbeat;
 pub mod instance_lock;
-pub mod k8s;
-mod kept_routes;
-pub mod kernel_features;
-pub mod leases;
-pub mod lost_nodes;
-pub mod net;
-pub mod pool_networks;
-pub mod port_filter;
-pub mod port_mapping;
-pub mod raft;
-pub mod receive_time;
-pub mod reload;
-mod restart_check;
-pub mod routing_table;
+
+// What the plan is made from.
+mod address_probes;
+mod cluster;
+pub mod dns;
+pub mod health;
 pub(crate) mod standalone;
 mod subnets;
+
+// Which node owns an address.
+pub mod election;
+pub mod fence;
+pub mod leases;
+pub mod raft;
+mod restart_check;
+
+// How the network learns of an address.
+pub mod bfd;
+pub mod bgp;
+pub mod cloud;
+pub mod dhcp;
+mod kept_routes;
+pub mod pool_networks;
+pub mod port_mapping;
+pub mod routing_table;
+pub mod vip;
+
+// What happens to its traffic.
+pub mod balancer;
+pub mod dsr;
+pub mod egress;
+pub mod forwarding;
+pub mod lost_nodes;
+pub mod port_filter;
+
+// Access to Kubernetes and the kernel, which the features share.
+pub mod k8s;
+pub mod kernel_features;
+pub mod net;
+pub mod receive_time;
 mod subprocess;
 pub mod timer;
-pub mod vip;
