@@ -151,6 +151,8 @@ pub struct ApiFacts {
     pub denied: BTreeSet<Permission>,
     /// The cluster has MetalLB's API.
     pub has_metallb: bool,
+    /// This Node is cordoned.
+    pub is_cordoned: bool,
     /// Addresses that this Node names as its own, each with the field or annotation.
     pub node_addresses: BTreeMap<IpAddr, String>,
 }
@@ -252,16 +254,17 @@ impl Finding {
 #[must_use]
 pub fn diagnose(facts: &Facts) -> Vec<Finding> {
     let plan = plan(facts.planner.state(), &facts.config);
-    let mut findings = host::findings(facts, &plan);
+    let candidates = cluster::candidates(facts);
+    let mut findings = host::findings(facts, &plan, &candidates);
     findings.extend(kernel::findings(facts));
     findings.extend(cloud::findings(facts));
     findings.extend(process::findings(facts));
     findings.extend(dsr::findings(facts));
     findings.extend(egress::findings(facts));
     findings.extend(lost_nodes::findings(facts));
-    findings.extend(facts.api.iter().flat_map(|api| cluster::findings(facts, api)));
+    findings.extend(facts.api.iter().flat_map(|api| cluster::findings(facts, api, &candidates)));
     findings.extend(other_programs::findings(facts, &plan));
-    findings.extend(segment::findings(facts, &plan));
+    findings.extend(segment::findings(facts, &plan, &candidates));
     findings.sort_by_key(|finding| finding.level);
     findings
 }

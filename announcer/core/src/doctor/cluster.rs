@@ -4,10 +4,15 @@ use super::{ApiFacts, Facts, Finding};
 use crate::model::problems::NotAnnouncedReason;
 use crate::status::candidates::CandidatesStatus;
 use std::collections::BTreeMap;
+use types::annotations::EXCLUDE_NODE_LABEL;
 use types::kubernetes::NodeHealth;
 use types::text::short_list;
 
-pub(super) fn findings(facts: &Facts, api: &ApiFacts) -> Vec<Finding> {
+pub(super) fn findings(
+    facts: &Facts,
+    api: &ApiFacts,
+    candidates: &[CandidatesStatus],
+) -> Vec<Finding> {
     let mut findings = Vec::new();
     match &api.error {
         Some(error) => {
@@ -26,9 +31,9 @@ pub(super) fn findings(facts: &Facts, api: &ApiFacts) -> Vec<Finding> {
             "try again, and look at the load of the API server",
         ));
     }
-    findings.extend(check_node(facts));
+    findings.extend(check_node(facts, api));
     findings.extend(check_services(facts));
-    findings.extend(candidates(facts).iter().map(|entry| candidates_finding(entry, facts)));
+    findings.extend(candidates.iter().map(|entry| candidates_finding(entry, facts)));
     findings
 }
 
@@ -65,7 +70,7 @@ fn check_permissions(api: &ApiFacts) -> Finding {
 }
 
 /// Checks that this Node exists, and whether other nodes are preferred to it.
-fn check_node(facts: &Facts) -> Option<Finding> {
+fn check_node(facts: &Facts, api: &ApiFacts) -> Option<Finding> {
     let (state, name) = (&facts.planner.state().common, &facts.config.node);
     // Without Services, Nodes are not read.
     state.cluster.nodes().next()?;
@@ -82,12 +87,17 @@ fn check_node(facts: &Facts) -> Option<Finding> {
     };
     let (reason, remedy) = match node.health {
         NodeHealth::HEALTHY => return Some(Finding::ok("node", format!("Node {name} is ready"))),
-        NodeHealth::EXCLUDED => (
-            "is cordoned or excluded from load balancers",
-            format!(
-                "kubectl uncordon {name}; remove the label node.kubernetes.io/exclude-from-external-load-balancers"
-            ),
-        ),
+        NodeHealth::EXCLUDED if api.is_cordoned => {
+            ("is cordoned", format!("kubectl uncordon {name}"))
+        }
+        // The label is a choice, and kubeadm makes it for every control plane.
+        NodeHealth::EXCLUDED => {
+            let message = format!(
+                "Node {name} is ready; other nodes are preferred for Services, because it has the \
+                 label {EXCLUDE_NODE_LABEL}"
+            );
+            return Some(Finding::ok("node", message));
+        }
         _ => ("is not ready", format!("kubectl describe node {name} shows why")),
     };
     Some(Finding::warning(

@@ -3,7 +3,7 @@
 use super::{Facts, Finding};
 use crate::dsr::planning::unmet_requirement;
 use std::collections::{BTreeMap, BTreeSet};
-use types::annotations::DSR;
+use types::annotations::{DSR, EXCLUDE_NODE_LABEL};
 use types::kubernetes::Protocol;
 use types::text::short_list;
 
@@ -22,13 +22,17 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
             services_by_problem.entry(problem).or_default().insert(&address.service);
         }
     }
-    let warning = |(problem, services): (&str, _)| {
+    let finding = |(problem, services): (&str, _)| {
         let (cause, remedy) =
             problem.split_once("; ").unwrap_or((problem, "see \"kube-vip status\" on that node"));
         let message = format!("direct server return of {}: {cause}", short_list(services));
+        // Taking a node out of service is a choice, and kubeadm makes it for every control plane.
+        if cause.contains(EXCLUDE_NODE_LABEL) {
+            return Finding::ok(CHECK, message);
+        }
         Finding::warning(CHECK, message, EFFECT, remedy)
     };
-    let mut findings: Vec<_> = services_by_problem.into_iter().map(warning).collect();
+    let mut findings: Vec<_> = services_by_problem.into_iter().map(finding).collect();
     let nodes = addresses.flat_map(|address| &address.shares).map(|share| &share.node);
     let nodes: BTreeSet<_> = nodes.collect();
     if !nodes.is_empty() {

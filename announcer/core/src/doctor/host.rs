@@ -5,6 +5,7 @@ use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
 use crate::model::problems::{NODE_ADDRESS_REMEDY, NodeError};
 use crate::model::state::State;
 use crate::planner::Plan;
+use crate::status::candidates::CandidatesStatus;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use types::address::{Family, Vip};
@@ -13,7 +14,11 @@ use types::text::short_list;
 /// Interface on which kube-proxy has the addresses of all Services in its mode `ipvs`.
 const IPVS_INTERFACE: &str = "kube-ipvs0";
 
-pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
+pub(super) fn findings(
+    facts: &Facts,
+    plan: &Plan,
+    candidates: &[CandidatesStatus],
+) -> Vec<Finding> {
     let warnings = facts.setting_warnings.iter().map(|warning| {
         Finding::warning(
             "settings",
@@ -30,7 +35,9 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
     });
     findings.extend(errors.map(node_error_finding));
     let state = &facts.planner.state().common;
-    for (interface, vips) in announced_vips(plan) {
+    let of_other_nodes = candidates.iter().filter(|entry| !entry.includes(&facts.config.node.0));
+    let of_other_nodes: BTreeSet<_> = of_other_nodes.flat_map(|entry| &entry.addresses).collect();
+    for (interface, mut vips) in announced_vips(plan) {
         let is_down = state.network.interface(interface).is_none_or(|interface| !interface.carrier);
         let uses_arp = facts.config.arp || !vips.is_empty();
         if uses_arp && !is_down {
@@ -42,8 +49,10 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
                 format!("{interface} is up and has a carrier; its addresses: {addresses}");
             findings.push(Finding::ok("interface", message));
         }
-        findings.extend(check_subnets(state, interface, &vips));
         findings.extend(check_foreign_vips(state, interface, &vips));
+        // This node needs nothing for an address that it never announces, as of another rack.
+        vips.retain(|vip| !of_other_nodes.contains(&vip.ip()));
+        findings.extend(check_subnets(state, interface, &vips));
         if uses_arp {
             findings.extend(check_arp_parameters(facts, interface));
         }
@@ -81,7 +90,10 @@ fn check_capabilities(facts: &Facts, plan: &Plan) -> Option<Finding> {
 fn node_error_finding(error: &NodeError) -> Finding {
     let remedy = match error {
         NodeError::RequestedInterfaceUnusable(cause) => node_error_finding(cause).remedy,
-        NodeError::TenantPoolsMissing(_) => "give each namespace a pool".to_owned(),
+        NodeError::TenantPoolsMissing(_) => {
+            "name the ConfigMap that the cloud provider reads, and give each namespace a pool there"
+                .to_owned()
+        }
         NodeError::AddressesWithheld(remedy) => remedy.clone(),
         NodeError::InterfaceDown(name) => {
             format!(
@@ -284,9 +296,11 @@ fn check_reverse_path_filter(
     vips: &BTreeSet<Vip>,
 ) -> Option<Finding> {
     let is_strict = facts.sysctls.ipv4_maximum(interface, "rp_filter") == Some(1);
-    let has_ipv4 = vips.iter().any(|vip| vip.family() == Family::V4);
-    let default_interface = facts.planner.state().common.network.default_interface();
-    if !is_strict || !has_ipv4 || default_interface == Some(interface) {
+    let state = &facts.planner.state().common;
+    // The gateway of a pool gives its addresses a route back through this interface.
+    let needs_default_route =
+        vips.iter().any(|vip| vip.family() == Family::V4 && !has_pool_gateway(state, *vip));
+    if !is_strict || !needs_default_route || state.network.default_interface() == Some(interface) {
         return None;
     }
     Some(Finding::warning(

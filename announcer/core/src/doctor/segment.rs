@@ -1,17 +1,25 @@
 //! The network: who sends hellos, and who answers for the addresses.
 
-use super::cluster::candidates;
 use super::{Facts, Finding, ProcessState, SegmentFacts, announced_vips};
 use crate::model::hello::Sender;
 use crate::model::interface::InterfaceName;
 use crate::planner::Plan;
+use crate::status::candidates::CandidatesStatus;
+use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use types::address::{MacAddress, Vip};
-use types::kubernetes::NodeName;
+use types::kubernetes::{Node, NodeName};
 use types::text::short_list;
 
-pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
+/// Label that kubeadm, k3s and others give to the Nodes of the control plane.
+const CONTROL_PLANE_LABEL: &str = "node-role.kubernetes.io/control-plane";
+
+pub(super) fn findings(
+    facts: &Facts,
+    plan: &Plan,
+    candidates: &[CandidatesStatus],
+) -> Vec<Finding> {
     let mut findings = Vec::new();
     let vips = announced_vips(plan);
     for (interface, segment) in &facts.segments {
@@ -24,18 +32,66 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
             ));
             continue;
         }
+        let Some(vips) = vips.get(interface) else { continue };
         if facts.hellos {
-            findings.extend(check_hellos(facts, interface, segment));
+            let expected = expected_senders(facts, interface, vips, candidates);
+            findings.extend(check_hellos(facts, interface, segment, &expected));
         }
-        if let Some(vips) = vips.get(interface) {
-            findings.extend(check_vip_owners(facts, interface, segment, vips));
-        }
+        findings.extend(check_vip_owners(facts, plan, interface, segment, vips, candidates));
     }
     findings
 }
 
-/// Checks that hellos of other nodes arrive, and only good ones.
-fn check_hellos(facts: &Facts, interface: &InterfaceName, segment: &SegmentFacts) -> Vec<Finding> {
+/// Returns the other nodes whose hellos this one needs on `interface`, which has `vips`.
+fn expected_senders<'a>(
+    facts: &'a Facts,
+    interface: &InterfaceName,
+    vips: &BTreeSet<Vip>,
+    candidates: &[CandidatesStatus],
+) -> Vec<&'a NodeName> {
+    let (state, name) = (&facts.planner.state().common, &facts.config.node);
+    let this_node = state.cluster.node(name);
+    let mut nodes: Vec<&Node> = state.cluster.nodes().filter(|node| node.name != *name).collect();
+
+    // A process with the address of the control plane does not run on workers.
+    let is_control_plane = |node: &Node| node.labels.get(CONTROL_PLANE_LABEL).is_some();
+    if facts.config.control_plane.is_some() && this_node.is_some_and(is_control_plane) {
+        nodes.retain(|node| is_control_plane(node));
+    }
+
+    // Hellos pass no router. The address of a Node tells only of the network that it is in.
+    let addresses = state.network.addresses().iter();
+    let subnets: Vec<IpNet> = addresses
+        .filter(|address| address.interface == *interface && !address.is_host_prefix())
+        .filter_map(|address| IpNet::new(address.ip, address.prefix_len).ok())
+        .collect();
+    let is_on_link = |node: &Node| {
+        node.addresses.iter().any(|ip| subnets.iter().any(|subnet| subnet.contains(ip)))
+    };
+    if this_node.is_some_and(is_on_link) {
+        nodes.retain(|node| node.addresses.is_empty() || is_on_link(node));
+    }
+
+    // Only candidates of the same address have to agree on its owner.
+    let is_for = |entry: &CandidatesStatus, vip: &Vip| entry.addresses.contains(&vip.ip());
+    let all_have_entries = vips.iter().all(|vip| candidates.iter().any(|entry| is_for(entry, vip)));
+    if !vips.is_empty() && all_have_entries {
+        let ours: Vec<_> = candidates
+            .iter()
+            .filter(|entry| entry.includes(&name.0) && vips.iter().any(|vip| is_for(entry, vip)))
+            .collect();
+        nodes.retain(|node| ours.iter().any(|entry| entry.includes(&node.name.0)));
+    }
+    nodes.into_iter().map(|node| &node.name).collect()
+}
+
+/// Checks that hellos arrive if there are `other_nodes` to send them, and only good ones.
+fn check_hellos(
+    facts: &Facts,
+    interface: &InterfaceName,
+    segment: &SegmentFacts,
+    other_nodes: &[&NodeName],
+) -> Vec<Finding> {
     let mut findings: Vec<Finding> = segment
         .refused
         .iter()
@@ -57,13 +113,6 @@ fn check_hellos(facts: &Facts, interface: &InterfaceName, segment: &SegmentFacts
             "give each node its own name (vip_nodename), and each cluster its own instance_name",
         )
     }));
-    let state = &facts.planner.state().common;
-    let other_nodes: Vec<&NodeName> = state
-        .cluster
-        .nodes()
-        .map(|node| &node.name)
-        .filter(|name| **name != facts.config.node)
-        .collect();
     let heard: BTreeSet<&NodeName> = cluster_members(facts, segment)
         .map(|(sender, _)| &sender.node)
         .filter(|name| **name != facts.config.node)
@@ -110,9 +159,11 @@ fn cluster_members<'a>(
 /// Checks that one host answers for each address, and that it is one of ours.
 fn check_vip_owners(
     facts: &Facts,
+    plan: &Plan,
     interface: &InterfaceName,
     segment: &SegmentFacts,
     vips: &BTreeSet<Vip>,
+    candidates: &[CandidatesStatus],
 ) -> Vec<Finding> {
     let state = &facts.planner.state().common;
     let own_macs: BTreeSet<MacAddress> =
@@ -125,9 +176,18 @@ fn check_vip_owners(
     for vip in vips.intersection(&segment.probed) {
         let is_here = state.network.has_host_address(interface, vip.ip());
         let macs = segment.answers.get(&vip.ip()).into_iter().flatten();
-        let macs: BTreeSet<MacAddress> =
+        let mut macs: BTreeSet<MacAddress> =
             macs.filter(|mac| !own_macs.contains(*mac)).copied().collect();
-        let unknown = macs.difference(&members).filter(|_| facts.hellos);
+        // The holder of a DHCP lease may answer with its own MAC address, too, and is still one host.
+        let is_of_node = |mac: &MacAddress| !is_leased_to(plan, *vip, *mac);
+        if !macs.iter().all(is_of_node)
+            && macs.iter().any(|mac| is_of_node(mac) && may_be_owner(facts, segment, *vip, *mac))
+        {
+            macs.retain(is_of_node);
+        }
+        // The holder of a DHCP lease answers with the MAC address of the lease, which is in no hello.
+        let is_foreign = |mac: &&MacAddress| facts.hellos && !is_leased_to(plan, *vip, **mac);
+        let unknown = macs.difference(&members).filter(is_foreign);
         let unknown: Vec<_> = unknown.map(|mac| describe_mac(*mac, segment)).collect();
         if !unknown.is_empty() {
             foreign.entry(unknown.join(", ")).or_default().push(vip);
@@ -151,7 +211,7 @@ fn check_vip_owners(
             format!("one node answers on {interface} for each of {}", short_list(answered));
         findings.push(Finding::ok("owner", message));
     }
-    let elsewhere = addresses_without_candidate_here(facts, segment);
+    let elsewhere = addresses_without_candidate_here(facts, segment, candidates);
     silent.retain(|vip| !elsewhere.contains(&vip.ip()));
     // Before kube-vip runs anywhere, nobody should answer.
     let is_expected = !members.is_empty() || facts.process != ProcessState::NotRunning;
@@ -166,16 +226,40 @@ fn check_vip_owners(
     findings
 }
 
+/// Returns whether `vip` is from a DHCP lease of this cluster that has the hardware address `mac`.
+fn is_leased_to(plan: &Plan, vip: Vip, mac: MacAddress) -> bool {
+    let Some(lease) = plan.dhcp.leases.get(&mac) else { return false };
+    let record = lease.spec.record.as_ref();
+    match record.and_then(|record| record.addresses.get(&vip.family())) {
+        Some(recorded) => recorded.address == vip,
+        // The lease of the control plane has no record, and asks for what DNS says.
+        None => lease.spec.requested.contains(&vip),
+    }
+}
+
+/// Returns whether `mac` is of the owner of `vip`; `true` where that owner or its hardware addresses are not known.
+fn may_be_owner(facts: &Facts, segment: &SegmentFacts, vip: Vip, mac: MacAddress) -> bool {
+    let mut groups = facts.status.iter().flat_map(|status| &status.groups);
+    let group = groups.find(|group| group.addresses.iter().any(|entry| entry.address == vip.ip()));
+    let Some(owner) = group.and_then(|group| group.owner.as_ref()) else { return true };
+    let member = segment.members.iter().find(|(sender, _)| sender.node.0 == *owner);
+    member.is_none_or(|(_, macs)| macs.contains(&mac))
+}
+
 /// Returns the addresses that have no candidate on this segment, so that nobody should answer for them here.
-fn addresses_without_candidate_here(facts: &Facts, segment: &SegmentFacts) -> BTreeSet<IpAddr> {
+fn addresses_without_candidate_here(
+    facts: &Facts,
+    segment: &SegmentFacts,
+    candidates: &[CandidatesStatus],
+) -> BTreeSet<IpAddr> {
     let mut here: BTreeSet<&String> = segment.members.keys().map(|sender| &sender.node.0).collect();
     here.insert(&facts.config.node.0);
     let mut addresses = BTreeSet::new();
-    for entry in candidates(facts) {
+    for entry in candidates {
         if let Some(nodes) = &entry.nodes
             && !nodes.iter().any(|node| here.contains(node))
         {
-            addresses.extend(entry.addresses);
+            addresses.extend(&entry.addresses);
         }
     }
     addresses

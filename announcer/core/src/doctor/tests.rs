@@ -1,14 +1,21 @@
 //! Each fault alone, on a node that is healthy otherwise.
 
 use super::*;
-use crate::model::config::Config;
+use crate::dhcp::plan::{ClientSpec, DhcpPlan, WantedLease};
+use crate::dhcp::record::{DhcpLeaseRecord, RecordedAddress};
+use crate::dsr::report::{DsrStatus, Problem};
+use crate::model::config::{Config, ControlPlaneAddress, ControlPlaneConfig};
 use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress, Interface};
 use crate::model::state::cluster::ClusterEvent;
 use crate::planner::state::Event;
 use crate::planner::state::tests::generators::start;
 use crate::planner::tests::{config, endpoint, service};
-use types::kubernetes::{DsrRequest, Ingress, Node, NodeHealth, NodeName, Protocol, ServicePort};
+use crate::status::StatusContext;
+use types::address::Family;
+use types::kubernetes::{
+    DsrRequest, Ingress, Node, NodeHealth, NodeName, ObjectKey, Protocol, ServicePort,
+};
 use types::labels::Labels;
 use types::state_machine::{StateMachine, Time};
 
@@ -423,7 +430,8 @@ fn cluster_and_rbac_problems_are_reported() {
     facts.config.node = NodeName("typo".to_owned());
     facts.sender = sender("typo");
     facts.assert_only_problem(Level::Fails, "node", &["no Node typo"]);
-    let cordoned = healthy().after([node("n1", NodeHealth::EXCLUDED)]);
+    let mut cordoned = healthy().after([node("n1", NodeHealth::EXCLUDED)]);
+    cordoned.api().is_cordoned = true;
     cordoned.assert_only_problem(Level::Warning, "node", &["cordoned"]);
     let waiting =
         healthy().after([Event::Cluster(ClusterEvent::ServiceUpdated(service("db", "192.0.2.9")))]);
@@ -531,4 +539,146 @@ fn bfd_that_is_down_is_a_warning() {
     with(false).assert_only_problem(Level::Warning, "bfd", &["192.0.2.254 is down"]);
     assert_eq!(with(true).problems(), []);
     assert!(diagnose(&with(true)).iter().any(|finding| finding.check == "bfd"));
+}
+
+#[test]
+fn label_that_excludes_from_load_balancers_is_no_problem() {
+    healthy().after([node("n1", NodeHealth::EXCLUDED)]).assert_no_problem();
+}
+
+fn node_at(name: &str, ip: &str, labels: &[(&str, &str)]) -> Event {
+    Event::Cluster(ClusterEvent::NodeUpdated(Node {
+        name: NodeName(name.to_owned()),
+        health: NodeHealth::HEALTHY,
+        service_labels: BTreeMap::new(),
+        labels: Labels::new(labels.iter().copied()),
+        addresses: vec![ip.parse().unwrap()],
+    }))
+}
+
+fn pool(fields: &str) -> Event {
+    let text = format!("{{addresses: [{VIP}/32, '{VIP6}/128'], {fields}}}");
+    Event::Cluster(ClusterEvent::PoolsChanged(Some([("pool-lan".to_owned(), text)].into())))
+}
+
+/// Returns `facts` with nobody else on the segment.
+fn alone(mut facts: Facts) -> Facts {
+    *facts.segment() = SegmentFacts::default();
+    facts
+}
+
+#[test]
+fn hellos_are_not_expected_from_another_subnet() {
+    let with_n2_at =
+        |ip| alone(healthy().after([node_at("n1", "192.0.2.1", &[]), node_at("n2", ip, &[])]));
+    with_n2_at("198.51.100.2").assert_no_problem();
+    with_n2_at("192.0.2.2").assert_only_problem(Level::Warning, "hellos", &["n2"]);
+}
+
+#[test]
+fn hellos_are_expected_only_from_candidates_of_the_same_addresses() {
+    let with_n2_in = |rack| {
+        alone(healthy().after([
+            node_at("n1", "192.0.2.1", &[("rack", "a")]),
+            node_at("n2", "192.0.2.2", &[("rack", rack)]),
+            pool("nodes: [rack=a]"),
+        ]))
+    };
+    with_n2_in("b").assert_no_problem();
+    with_n2_in("a").assert_only_problem(Level::Warning, "hellos", &["n2"]);
+}
+
+#[test]
+fn control_plane_expects_no_hellos_from_workers() {
+    let role = [("node-role.kubernetes.io/control-plane", "")];
+    let with_n2 = |labels: &[_]| {
+        let nodes = [node_at("n1", "192.0.2.1", &role), node_at("n2", "192.0.2.2", labels)];
+        let mut facts = alone(healthy().after(nodes));
+        let vip: Vip = "192.0.2.75".parse().unwrap();
+        facts.config.control_plane = Some(ControlPlaneConfig {
+            interface: Some(eth0()),
+            addresses: vec![ControlPlaneAddress::Vip(vip)],
+            port: 6443,
+            lease: ObjectKey::new("kube-system", "plndr-cp-lock"),
+            lease_annotations: BTreeMap::new(),
+            leader_election: true,
+            peer_vips: Vec::new(),
+        });
+        facts.after([Event::ControlPlaneAddressesResolved([vip].into())])
+    };
+    with_n2(&[]).assert_no_problem();
+    with_n2(&role).assert_only_problem(Level::Warning, "hellos", &["n2"]);
+}
+
+#[test]
+fn node_needs_nothing_for_addresses_of_other_nodes() {
+    let with_n1_in = |rack| {
+        healthy().with_sysctl("ipv6/conf/eth0/disable_ipv6", 1).after([
+            node_at("n1", "192.0.2.1", &[("rack", rack)]),
+            node_at("n2", "192.0.2.2", &[("rack", "a")]),
+            pool("nodes: [rack=a]"),
+        ])
+    };
+    with_n1_in("b").assert_no_problem();
+    with_n1_in("a").assert_only_problem(Level::Fails, "ipv6", &["eth0"]);
+}
+
+#[test]
+fn strict_rp_filter_is_no_problem_behind_the_gateway_of_a_pool() {
+    let eth1 = InterfaceName("eth1".to_owned());
+    let other_default = Event::Network(NetworkEvent::DefaultInterfaceChanged(Some(eth1)));
+    let mut facts = healthy().after([other_default, pool("gateway: 192.0.2.254/24")]);
+    facts.config.services_interface = Some(eth0());
+    facts.assert_no_problem();
+}
+
+#[test]
+fn mac_address_of_a_dhcp_lease_is_foreign_only_for_other_addresses() {
+    let leased: Vip = "192.0.2.120".parse().unwrap();
+    let spec = ClientSpec::new("uid", "vip-01234567".to_owned(), [Family::V4].into());
+    let of_lease = spec.mac;
+    let mut record = DhcpLeaseRecord::empty(&spec);
+    record.addresses.insert(Family::V4, Box::new(RecordedAddress::ended(leased)));
+    let lease = WantedLease {
+        spec: ClientSpec { record: Some(record.into()), ..spec }.into(),
+        parent: Err(String::new()),
+        is_holder: false,
+        announced: Vec::new(),
+    };
+    let db = service("db", "192.0.2.120");
+    let mut facts =
+        healthy().after([endpoint(&db), Event::Cluster(ClusterEvent::ServiceUpdated(db))]);
+    let mut plan = plan(facts.planner.state(), &facts.config);
+    plan.dhcp = DhcpPlan { leases: [(of_lease, lease)].into(), ..DhcpPlan::default() }.into();
+    facts.segment().probed.insert(leased);
+    let mut conflicts_after = |ip: IpAddr, macs: &[MacAddress]| {
+        facts.segment().answers.insert(ip, macs.iter().copied().collect());
+        let findings = segment::findings(&facts, &plan, &[]);
+        findings.iter().filter(|finding| finding.check == "conflict").count()
+    };
+    assert_eq!(conflicts_after(leased.ip(), &[of_lease]), 0);
+    assert_eq!(conflicts_after(leased.ip(), &[of_lease, mac(2)]), 0);
+    assert_eq!(conflicts_after(VIP.parse().unwrap(), &[of_lease]), 1);
+    assert_eq!(conflicts_after(leased.ip(), &[of_lease, mac(7)]), 2);
+}
+
+#[test]
+fn excluded_node_without_a_share_of_dsr_is_no_problem() {
+    let with = |problem: Problem| {
+        let mut status =
+            Status::new(&sender("n1"), Time::START, &BTreeMap::new(), StatusContext::default());
+        status.dsr.push(DsrStatus {
+            service: "shop/web".to_owned(),
+            address: VIP.parse().unwrap(),
+            shares: Vec::new(),
+            problems: vec![problem.to_string()],
+        });
+        Facts { status: Some(status), ..healthy() }
+    };
+    with(Problem::Excluded("n2".to_owned())).assert_no_problem();
+    with(Problem::NodeNotReady("n2".to_owned())).assert_only_problem(
+        Level::Warning,
+        "dsr",
+        &["n2"],
+    );
 }

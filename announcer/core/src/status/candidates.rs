@@ -90,6 +90,11 @@ impl CandidatesStatus {
         texts.collect::<Vec<_>>().join("; ")
     }
 
+    /// Returns whether `node` is a candidate.
+    pub(crate) fn includes(&self, node: &str) -> bool {
+        self.nodes.as_ref().is_none_or(|nodes| nodes.iter().any(|name| name == node))
+    }
+
     /// Returns what `node` lacks to be a candidate.
     pub(crate) fn lacked_by(&self, node: &str) -> Option<&str> {
         let (what, _) =

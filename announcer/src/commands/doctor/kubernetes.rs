@@ -159,22 +159,24 @@ async fn ask_api_server(daemon_config: &DaemonConfig, client: &Client) -> Result
     let answers =
         join_all(needed.map(|permission| permission_if_denied(&reviews, permission))).await;
     let denied: Vec<Option<Permission>> = answers.into_iter().collect::<Result<_, String>>()?;
-    let node_addresses = read_node_addresses(client, &daemon_config.planner.node).await;
+    let node = read_node(client, &daemon_config.planner.node).await.unwrap_or_default();
     Ok(ApiFacts {
         error: None,
         denied: denied.into_iter().flatten().collect(),
         has_metallb,
-        node_addresses,
+        is_cordoned: node.spec.as_ref().and_then(|spec| spec.unschedulable).unwrap_or(false),
+        node_addresses: node_addresses(node),
     })
 }
 
-/// Returns the addresses that the kubelet and network plugins use for `node`; none if it cannot be read.
-async fn read_node_addresses(client: &Client, node: &NodeName) -> BTreeMap<IpAddr, String> {
-    let own = ListParams::default().fields(&format!("metadata.name={node}"));
-    let listed = Api::<Node>::all(client.clone()).list(&own).await;
-    let Some(node) = listed.ok().and_then(|nodes| nodes.items.into_iter().next()) else {
-        return BTreeMap::new();
-    };
+/// Returns the Node `name`, if it can be read. The roles allow `list`, but not `get`.
+async fn read_node(client: &Client, name: &NodeName) -> Option<Node> {
+    let own = ListParams::default().fields(&format!("metadata.name={name}"));
+    Api::<Node>::all(client.clone()).list(&own).await.ok()?.items.pop()
+}
+
+/// Returns the addresses that the kubelet and network plugins use for `node`.
+fn node_addresses(node: Node) -> BTreeMap<IpAddr, String> {
     let annotations = node.metadata.annotations.unwrap_or_default();
     let annotated = PLUGIN_ANNOTATIONS.iter().filter_map(|name| {
         Some((annotations.get(*name)?.split('/').next()?.parse().ok()?, (*name).to_owned()))
