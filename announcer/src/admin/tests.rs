@@ -309,7 +309,7 @@ async fn status_falls_back_to_own_groups_after_a_timeout() {
     assert_eq!(status.notes.len(), 2, "{:?}", status.notes);
     let group = &status.groups[0];
     assert_eq!((group.owner.as_deref(), group.ours, group.epoch), (Some("n1"), true, 7));
-    assert_eq!(group.why.as_deref(), Some("no owner"));
+    assert_eq!(group.why.as_deref(), Some("was free"));
 }
 
 /// Returns the metrics of single addresses after an update.

@@ -9,8 +9,8 @@ use announcer_core::manifest::CONFIG_PATH;
 use announcer_core::status::candidates::CandidatesStatus;
 use announcer_core::status::drain::{DrainedAddress, SimulatedDrain};
 use announcer_core::status::{
-    AddressStatus, InterfaceStatus, KeptConnections, MemberStatus, ServiceStatus, Status,
-    VipGroupStatus,
+    AddressStatus, InterfaceStatus, KeptConnections, MemberStatus, RoutedAddressStatus,
+    ServiceStatus, Status, VipGroupStatus,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -207,13 +207,18 @@ fn address_from_file(file: ConfigFile, environment: &[(String, String)]) -> Opti
 pub(crate) fn render_status(status: &Status) -> String {
     let mut parts = Vec::new();
     let rows: Vec<_> = status.groups.iter().flat_map(|group| group_rows(status, group)).collect();
-    if rows.is_empty() {
+    if rows.is_empty() && status.routed.is_empty() {
         parts.push("No VIPs.\n".to_owned());
-    } else {
+    }
+    if !rows.is_empty() {
         let notes = if rows.iter().all(|[.., note]| note.is_empty()) { "" } else { "NOTE" };
         let head =
             ["ADDRESS", "SERVICE", "INTERFACE", "OWNER", "SINCE", "REASON", "NEXT", "GROUP", notes];
         parts.push(format_table(head, &rows));
+    }
+    let rows: Vec<_> = status.routed.iter().map(routed_row).collect();
+    if !rows.is_empty() {
+        parts.push(format_table(["ROUTED ADDRESS", "SERVICE", "NODES THAT CAN SERVE IT"], &rows));
     }
     let rows: Vec<_> = status.services.iter().filter_map(not_announced_row).collect();
     if !rows.is_empty() {
@@ -291,6 +296,16 @@ fn group_row(
         group.group.clone(),
         note.to_owned(),
     ]
+}
+
+/// Returns the row of an address without an owner. Whether other nodes have a BGP session is not known here.
+fn routed_row(routed: &RoutedAddressStatus) -> [String; 3] {
+    let mut nodes: Vec<_> = routed.nodes.iter().map(|node| node.node.clone()).collect();
+    if routed.node_count > nodes.len() {
+        nodes.push(format!("{} more", routed.node_count - nodes.len()));
+    }
+    let join = |names: &[String]| if names.is_empty() { "-".to_owned() } else { names.join(",") };
+    [routed.address.to_string(), join(&routed.services), join(&nodes)]
 }
 
 /// Returns the row of a Service that is not announced. The others are in the table of VIPs.
@@ -451,6 +466,22 @@ mod tests {
             let [.., note] = group_row(&group, group.addresses.first(), false);
             assert_eq!(note, expected);
         }
+    }
+
+    #[test]
+    fn addresses_without_an_elected_owner_are_listed() {
+        let status = serde_json::json!({
+            "node": "n1", "instance": "svc", "links": [], "members": [], "notes": [], "claims": [],
+            "routed": [{
+                "address": "192.0.2.99", "services": ["default/dns"], "nodeCount": 3,
+                "nodes": [{"node": "n1", "standing": "fit"}],
+            }],
+        });
+        assert_eq!(
+            render_status(&serde_json::from_value(status).unwrap()),
+            "ROUTED ADDRESS   SERVICE       NODES THAT CAN SERVE IT\n\
+             192.0.2.99       default/dns   n1,2 more\n"
+        );
     }
 
     #[test]

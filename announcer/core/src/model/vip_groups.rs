@@ -147,7 +147,7 @@ pub enum TakeoverReason {
     HandedOver(NodeName),
     /// The owner released the group without a successor.
     Released(NodeName),
-    /// The Lease had expired, and no other member was heard.
+    /// This node got the Lease, and no other member was heard.
     LeaseExpired,
     /// This node was the owner before the process restarted, and its kernel went on answering.
     Restarted,
@@ -172,17 +172,33 @@ impl TakeoverReason {
             Self::Restarted => "restart",
         }
     }
+
+    /// Returns whether addresses that `node` takes over for this reason were on another node before.
+    /// `recorded_owner` is the node that their Service names.
+    #[must_use]
+    pub fn is_move_to(&self, node: &NodeName, recorded_owner: Option<&str>) -> bool {
+        match self {
+            Self::OwnerSilent(former) | Self::HandedOver(former) | Self::Released(former) => {
+                former != node
+            }
+            // The election knows of no former owner, as after a restart of all nodes.
+            Self::Unowned | Self::LeaseExpired => {
+                recorded_owner.is_some_and(|former| former != node.0)
+            }
+            Self::Restarted | Self::Regrouped => false,
+        }
+    }
 }
 
 /// Phrase for logs, Events and `kube-vip status`.
 impl fmt::Display for TakeoverReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unowned => f.write_str("no owner"),
+            Self::Unowned => f.write_str("was free"),
             Self::OwnerSilent(node) => write!(f, "no hello from {node}"),
             Self::HandedOver(node) => write!(f, "handed over by {node}"),
             Self::Released(node) => write!(f, "released by {node}"),
-            Self::LeaseExpired => f.write_str("Lease expired, no hello from any node"),
+            Self::LeaseExpired => f.write_str("got the Lease, no hello from any node"),
             Self::Restarted => f.write_str("kube-vip restarted on this node"),
             Self::Regrouped => f.write_str("this node had the addresses in another group"),
         }
@@ -194,3 +210,28 @@ pub type OwnershipByInterface = BTreeMap<InterfaceName, Ownership>;
 
 /// How long the kernel answers for a process that was asked to end.
 pub const RESTART_TIME: Duration = Duration::from_secs(30);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn takeover_is_a_move_only_after_another_owner() {
+        let [n1, n2] = ["n1", "n2"].map(|name| NodeName(name.to_owned()));
+        for (reason, recorded_owner, is_move) in [
+            (TakeoverReason::Unowned, None, false),
+            (TakeoverReason::Unowned, Some("n1"), false),
+            (TakeoverReason::Unowned, Some("n2"), true),
+            (TakeoverReason::LeaseExpired, None, false),
+            (TakeoverReason::LeaseExpired, Some("n2"), true),
+            (TakeoverReason::Restarted, Some("n1"), false),
+            (TakeoverReason::Regrouped, Some("n1"), false),
+            (TakeoverReason::Released(n1.clone()), Some("n1"), false),
+            (TakeoverReason::HandedOver(n2.clone()), None, true),
+            // Without the API server, n2 could not write its name.
+            (TakeoverReason::OwnerSilent(n2), Some("n1"), true),
+        ] {
+            assert_eq!(reason.is_move_to(&n1, recorded_owner), is_move, "{reason:?}");
+        }
+    }
+}
