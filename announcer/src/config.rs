@@ -271,7 +271,7 @@ pub struct ParsedConfig {
     pub dry_run: Option<OutputFormat>,
     /// The configuration, or all errors.
     pub daemon_config: Result<DaemonConfig, ConfigErrors>,
-    /// Warnings that are shown beside the errors. Outside a cluster they often explain them, such as a misspelt key.
+    /// Warnings that are shown beside the errors. They often explain them, such as a misspelt variable.
     pub warnings: Vec<String>,
     file_paths: FilePaths,
 }
@@ -305,8 +305,7 @@ impl ParsedConfig {
             let path = options.text(&CONFIG_FILE).unwrap_or_default();
             options.errors.insert(0, format!("the configuration file {path} is empty"));
         }
-        let shows_warnings = is_first_format || daemon_config.mode.standalone().is_some();
-        let warnings = if shows_warnings { daemon_config.warnings.clone() } else { Vec::new() };
+        let warnings = daemon_config.warnings.clone();
         let file_paths = FilePaths::from_config(&daemon_config);
         let errors = without_repeats(options.errors.clone());
         let daemon_config =
@@ -584,7 +583,7 @@ impl AnnouncementModes {
         cloud_mode: CloudMode,
         is_standalone: bool,
     ) -> Self {
-        let (bgp, bgp_defaults) = bgp::config(options, env, cloud_mode == CloudMode::Metal);
+        let (bgp, bgp_defaults) = bgp::config(options, env, cloud_mode);
         let routing_table = options.get(&ROUTING_TABLE);
         let has_api = matches!(cloud_mode, CloudMode::Metal | CloudMode::File);
         if has_api && options.configured(&ARP) == Some(true) {

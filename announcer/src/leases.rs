@@ -32,6 +32,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use shared::clock::{self, Clock};
 use shared::leader_election::{LeaseBuilder, LeaseClient, LeaseResponse, lease_record};
+use shared::log::StartupGrace;
 use shared::tasks::AbortOnDrop;
 use shared::watch::{WatchUpdate, watch_objects};
 use shared::{convert, signals};
@@ -124,6 +125,7 @@ pub async fn run_lease_sync(
         view_tx,
         metrics,
         failing: BTreeSet::new(),
+        startup: StartupGrace::start(),
     };
     task.run(inputs).await;
 }
@@ -146,6 +148,7 @@ struct LeaseSyncTask {
     metrics: LeaseMetrics,
     /// Leases whose last request failed.
     failing: BTreeSet<ObjectKey>,
+    startup: StartupGrace,
 }
 
 impl LeaseSyncTask {
@@ -259,14 +262,17 @@ impl LeaseSyncTask {
                 "access to Lease denied, VIP ownership is not affected: allow get, create and update on leases in its \
                  namespace"
             ),
+            LeaseResponse::Failed(error) if self.startup.covers(&key, error) => {}
             LeaseResponse::Failed(error) if self.failing.insert(key.clone()) => {
                 tracing::warn!(lease = %key, %error, "failed to update Lease, VIP ownership is not affected");
             }
             LeaseResponse::Forbidden(_) | LeaseResponse::Failed(_) => {}
-            _ if self.failing.remove(&key) => {
-                tracing::info!(lease = %key, "updating Lease works again");
+            _ => {
+                self.startup.end();
+                if self.failing.remove(&key) {
+                    tracing::info!(lease = %key, "updating Lease works again");
+                }
             }
-            _ => {}
         }
         match response {
             LeaseResponse::Read(lease) => {

@@ -133,6 +133,7 @@ async fn run_daemon(arguments: Vec<String>, env: Environment) -> ExitCode {
         Err(error) => return exit_with_usage_error(&error),
     };
     shared::log::start(daemon_config.log_level, shared::log::LogRateLimit::Limited);
+    tracing::info!(version = env!("CARGO_PKG_VERSION"), "starting kube-vip");
     daemon_config.warnings.iter().for_each(|warning| shared::log::warn_unlimited(warning));
     if daemon_config.hello_key.is_none()
         && daemon_config.planner.hellos

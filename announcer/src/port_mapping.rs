@@ -24,11 +24,19 @@ use std::sync::Arc;
 use std::task::Poll;
 use tokio::sync::{mpsc, watch};
 use types::address::Family;
+use types::annotations::FORWARD_UPNP;
 use types::state_machine::{StateMachine, Time};
 
 type LinkKey = (InterfaceName, Family);
 
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
+    // Guides for the original kube-vip name only the setting, which alone forwards no port.
+    if context.config.planner.port_mapping {
+        tracing::info!(
+            "enable_upnp is set: the router is asked to forward only the ports of Services with \
+             the annotation {FORWARD_UPNP}=true"
+        );
+    }
     let planned_rx = daemon.watch_plan_part(|plan, _| Arc::clone(&plan.port_mappings));
     daemon.spawn(
         "port mappings",

@@ -32,6 +32,7 @@ async fn main() -> ExitCode {
         Err(error) => return shared::cli::exit_with_usage_error(&error),
     };
     shared::log::start(config.level, shared::log::LogRateLimit::Unlimited);
+    tracing::info!(version = env!("CARGO_PKG_VERSION"), "starting kube-vip-cloud-provider");
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }

@@ -1,7 +1,9 @@
 //! Logging: constant messages with fields, as text or JSON.
 
+mod startup;
 mod writer;
 
+pub use startup::StartupGrace;
 pub use writer::{Stream, flush, register_metrics, write_lines};
 
 use crate::clock::Clock;

@@ -8,6 +8,7 @@ mod stream;
 pub use list::ObjectList;
 
 use crate::kube_client::explain;
+use crate::log::StartupGrace;
 use crate::retry::RequestBackoff;
 use futures::{Stream, StreamExt, pin_mut};
 use kube::core::Status;
@@ -101,7 +102,7 @@ impl<S> WatchState<S> {
     fn new(convert: S, kind: String) -> Self {
         Self {
             kind,
-            backoff: WatchBackoff::default(),
+            backoff: WatchBackoff { startup: StartupGrace::start(), ..WatchBackoff::default() },
             list_timeouts: 0,
             convert,
             known: HashSet::new(),
@@ -227,6 +228,8 @@ fn is_forbidden(error: &watcher::Error) -> bool {
 struct WatchBackoff {
     count: u32,
     requests: RequestBackoff,
+    startup: StartupGrace,
+    has_warned: bool,
 }
 
 impl WatchBackoff {
@@ -239,7 +242,12 @@ impl WatchBackoff {
             watcher::Error::WatchError(status) if status.code == 410 => {
                 tracing::debug!(kind, "watch expired, listing again");
             }
-            error if self.count == 0 => {
+            // An API server that answers with an error is not one that has yet to start.
+            error
+                if api_error_status(error).is_none()
+                    && self.startup.covers(&kind, &explain(error)) => {}
+            error if !self.has_warned => {
+                self.has_warned = true;
                 tracing::warn!(kind, error = %explain(error), "watch failed, retrying")
             }
             error => tracing::debug!(kind, error = %explain(error), "watch still failing"),
@@ -249,6 +257,7 @@ impl WatchBackoff {
     }
 
     fn delay_after_timeout(&mut self) -> Duration {
+        self.has_warned = true;
         self.count = self.count.saturating_add(1);
         self.requests.delay_after(None)
     }

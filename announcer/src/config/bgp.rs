@@ -1,6 +1,7 @@
 //! Builds the configuration of BGP from its options.
 
 use crate::config::Environment;
+use crate::config::cloud::CloudMode;
 use crate::config::election::unreadable_secret_message;
 use announcer_core::bgp::options::peer_list::{
     PeerFields, default_next_hops, normalize_key, parse_peers,
@@ -24,13 +25,14 @@ use std::time::Duration;
 use types::bgp::Password;
 use types::settings::ParsedSettings;
 
-/// Returns the BGP configuration, or `None` if BGP is off, and the defaults for peers of the ConfigMap. With `from_metal`, the
-/// peers come from the API of Equinix Metal.
+/// Returns the BGP configuration, or `None` if BGP is off, and the defaults for peers of the ConfigMap. With Equinix Metal, the
+/// peers come from its API.
 pub(super) fn config(
     options: &mut ParsedSettings,
     env: &Environment,
-    from_metal: bool,
+    cloud_mode: CloudMode,
 ) -> (Option<BgpConfig>, BgpDefaults) {
+    let from_metal = cloud_mode == CloudMode::Metal;
     let on = options.get(&BGP);
     let prefix = options.text(&ANNOTATIONS).map(|text| text.trim_end_matches('/').to_owned());
     let configured = configured_peers(options, env);
@@ -44,8 +46,13 @@ pub(super) fn config(
         None => PeerSource::Configured(configured),
     };
     if on && peers == PeerSource::Configured(Vec::new()) && options.text(&BGP_PEERS).is_none() {
-        let message = "bgp (bgp_enable): no peer is configured; set --bgppeers (bgp_peers), --peerAddress (bgp_peeraddress), or \
-                        --annotations to read peers from Node annotations";
+        let message = if cloud_mode == CloudMode::MetalWithoutUrl {
+            "bgp (bgp_enable): the peers cannot be read from Equinix Metal without the URL of its \
+             API; set metalURL (vip_metal_url), or base-url in the file of provider-config"
+        } else {
+            "bgp (bgp_enable): no peer is configured; set --bgppeers (bgp_peers), --peerAddress \
+             (bgp_peeraddress), or --annotations to read peers from Node annotations"
+        };
         options.errors.push(message.to_owned());
     }
     let bgp = BgpConfig {

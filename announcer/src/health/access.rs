@@ -18,6 +18,7 @@ use announcer_core::planner::state::Event;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, Client};
 use shared::kube_client::local_api_server::LocalApiServer;
+use shared::log::StartupGrace;
 use std::collections::BTreeSet;
 use std::future::ready;
 use std::pin::pin;
@@ -166,6 +167,8 @@ pub(super) struct AccessReporter {
     need: Need,
     monitor: AccessMonitor,
     reported: Option<Access>,
+    startup: StartupGrace,
+    has_warned: bool,
     reasons: ReasonReporter,
     events_tx: mpsc::Sender<Event>,
 }
@@ -180,6 +183,8 @@ impl AccessReporter {
             need,
             monitor: AccessMonitor::new(schedule),
             reported: None,
+            startup: StartupGrace::start(),
+            has_warned: false,
             reasons: ReasonReporter::new(need, events_tx),
             events_tx: events_tx.clone(),
         }
@@ -191,9 +196,13 @@ impl AccessReporter {
         let before = self.reported.replace(access);
         let was_lost = before == Some(Access::Lost);
         let check = self.need.name();
+        if result == CheckResult::Passed {
+            self.startup.end();
+        }
         if let (Access::Lost, CheckResult::Failed(reason)) = (access, result) {
             self.reasons.report(&reason).await;
-            if !was_lost {
+            if !self.has_warned && !self.startup.covers(&check, &reason) {
+                self.has_warned = true;
                 tracing::warn!(
                     check,
                     reason,
@@ -201,6 +210,7 @@ impl AccessReporter {
                 );
             }
         } else if was_lost {
+            self.has_warned = false;
             tracing::info!(check, "check no longer fails");
         }
         if before != Some(access) {

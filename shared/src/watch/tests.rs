@@ -361,3 +361,14 @@ async fn silent_watch_resumes_without_a_warning() {
     assert_eq!(log.count("watch failed"), 0);
     watching.abort();
 }
+
+#[tokio::test(start_paused = true)]
+async fn server_that_never_answers_gets_one_warning_after_the_start() {
+    let log = crate::log::capture::CapturedLog::capture();
+    let mut backoff = WatchBackoff { startup: StartupGrace::start(), ..WatchBackoff::default() };
+    for expected in [0, 1, 1] {
+        backoff.delay_after("Service", &watcher::Error::NoResourceVersion);
+        assert_eq!(log.count("watch failed"), expected);
+        tokio::time::advance(Duration::from_secs(30)).await;
+    }
+}

@@ -97,6 +97,13 @@ fn metal_without_url_is_unused_but_no_error() {
 }
 
 #[test]
+fn bgp_with_metal_names_the_missing_url() {
+    let file = r#"{"apiKey": "s3cret", "projectId": "p"}"#;
+    let errors = read("--services --bgp --metal --provider-config=/sa.json", file).unwrap_err();
+    assert!(errors.contains("base-url") && !errors.contains("no peer"), "{errors}");
+}
+
+#[test]
 fn notify_command_runs_beside_arp_or_replaces_it() {
     let modes = |more: &str| {
         read(&format!("--services --notifyCommand=/bin/x{more}"), "")

@@ -1,4 +1,15 @@
 use crate::config::tests::args::read;
+use crate::config::{Environment, ParsedConfig, all_options};
+
+#[test]
+fn misspelt_variable_is_named_beside_the_error_that_it_causes() {
+    let variables = [("svc_enable", "true"), ("bgp_enable", "true"), ("bgp_peer", "192.0.2.1")];
+    let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
+    let env = Environment { variables, host_name: "n1".to_owned(), ..Environment::default() };
+    let parsed = ParsedConfig::parse(&all_options(), &[], &env);
+    assert!(parsed.daemon_config.is_err());
+    assert_eq!(parsed.warnings, ["unknown variable bgp_peer"]);
+}
 
 #[test]
 fn disabled_features_pass_and_misspelt_variables_warn() {
