@@ -65,13 +65,22 @@ fn common_values() -> Vec<(Value, Vec<(&'static str, &'static str)>)> {
         "nodeSelectorTerms": [{"matchExpressions": [
             {"key": "node-role.kubernetes.io/control-plane", "operator": "Exists"}]}]}}});
     vec![
-        (json!({}), vec![("vip_nodename", "n1"), ("lb_enable", "true"), ("svc_enable", "true")]),
+        (json!({}), vec![("vip_nodename", "n1"), ("svc_enable", "true")]),
+        (
+            json!({"config": {"address": "192.0.2.40"}, "env": {"cp_enable": true}}),
+            vec![("lb_enable", "true"), ("lb_port", "6443")],
+        ),
+        (
+            json!({"env": {"vip_arp": false, "bgp_enable": true, "bgp_peers": "192.0.2.1:65000"}}),
+            vec![("bgp_enable", "true")],
+        ),
         (
             json!({
                 "config": {"address": "192.0.2.40"},
                 "env": {"vip_interface": "eth0", "vip_cidr": 24, "port": 6443, "dns_mode": "first", "cp_enable": true,
                         "cp_namespace": SYSTEM, "vip_leaderelection": true, "vip_leasename": "plndr-cp-lock",
-                        "vip_leaseduration": 5, "vip_renewdeadline": 3, "vip_retryperiod": 1, "lb_enable": null},
+                        "vip_leaseduration": 5, "vip_renewdeadline": 3, "vip_retryperiod": 1, "lb_enable": null,
+                        "lb_port": null},
                 "envValueFrom": {"vip_nodename": {"fieldRef": {"fieldPath": "spec.nodeName"}}},
                 "nodeSelector": {"node-role.kubernetes.io/control-plane": ""},
                 "affinity": on_control_planes,
@@ -115,9 +124,13 @@ async fn announcer_accepts_settings_rendered_from_common_values() -> Result<()> 
         };
         let arguments = arguments(container);
         let config = parse_config(arguments.get(1..).unwrap_or_default(), &around)?;
-        let unknown: Vec<_> =
-            config.warnings.iter().filter(|warning| warning.contains("unknown")).collect();
-        ensure!(unknown.is_empty(), "{values}: {unknown:?}");
+        let mut warnings = config.warnings;
+        warnings.retain(|warning| !warning.starts_with("vip_cidr is deprecated"));
+        // Beside envFrom the defaults of the chart stay, also where they have no effect.
+        if values.get("envFrom").is_some() {
+            warnings.retain(|warning| !warning.ends_with("effect: enableLoadBalancer, lbPort"));
+        }
+        ensure!(warnings.is_empty(), "{values}: {warnings:?}");
     }
     Ok(())
 }
@@ -135,6 +148,8 @@ async fn invalid_values_are_named() -> Result<()> {
             json!({"image": {"repository": "ghcr.io/kube-vip/kube-vip"}}),
             "image.repository",
         ),
+        (ANNOUNCER, json!({"env": {"tenant_isolation": true}}), "env.KUBEVIP_CONFIG_MAP"),
+        (ANNOUNCER, json!({"extraArgs": {"tenantIsolation": null}}), "env.KUBEVIP_CONFIG_MAP"),
         (CLOUD_PROVIDER, json!({"cm": {"cidr-global": "192.0.2.0/24"}}), "cidr-global"),
         (CLOUD_PROVIDER, json!({"cm": {"data": {"pool-dmz": {"priority": 1}}}}), "addresses"),
         (CLOUD_PROVIDER, json!({"replicaCount": 2}), "replicaCount"),
@@ -185,12 +200,25 @@ async fn both_charts_read_one_config_map_unless_tenants_may_be_isolated() -> Res
     let usual = json!({"namespaceOverride": "edge"});
     let of_provider = pools_variables(&helm, CLOUD_PROVIDER, &usual).await?;
     assert_eq!(pools_variables(&helm, ANNOUNCER, &usual).await?, of_provider);
-    for values in [
-        json!({"env": {"tenant_isolation": true}}),
-        json!({"envFrom": [{"configMapRef": {"name": "settings"}}]}),
-    ] {
-        assert_eq!(pools_variables(&helm, ANNOUNCER, &values).await?, BTreeMap::new(), "{values}");
-    }
+    let unknown = json!({"envFrom": [{"configMapRef": {"name": "settings"}}]});
+    assert_eq!(pools_variables(&helm, ANNOUNCER, &unknown).await?, BTreeMap::new());
+    Ok(())
+}
+
+#[tokio::test]
+async fn isolation_without_a_named_config_map_needs_the_default_one() -> Result<()> {
+    let (helm, bare) = (Helm::built().await?, Bare::start().await?);
+    let chart = folder(ANNOUNCER);
+    let install = ["install", ANNOUNCER, &chart, "--set", "env.tenant_isolation=true"];
+    let refusal = helm.on(&bare, &install).await.err().context("installed without pools")?;
+    ensure!(refusal.to_string().contains("env.KUBEVIP_CONFIG_MAP"), "{refusal}");
+
+    output(bare.kubectl(&["create", "configmap", "--namespace", SYSTEM, "kubevip"])).await?;
+    let notes = helm.on(&bare, &install).await?;
+    ensure!(notes.contains("kube-system/kubevip"), "{notes}");
+    let objects: Vec<_> = released(&bare).await?.into_values().collect();
+    let found = variables(container(object(&objects, "DaemonSet")?));
+    ensure!(!found.iter().any(|(name, _)| name.starts_with("KUBEVIP_")), "{found:?}");
     Ok(())
 }
 
@@ -365,6 +393,9 @@ async fn upstream_chart_releases_can_be_upgraded() -> Result<()> {
     let web = bare.create("default", NewService::called("web")).await?;
     let given = web.allocated(LATER).await.with_context(|| provider.last_lines())?;
     assert_eq!(given, ["198.51.100.8".parse::<IpAddr>()?]);
+    let log = provider.lines().join("\n");
+    ensure!(log.contains(concat!("version=\"", env!("CARGO_PKG_VERSION"))), "{log}");
+    ensure!(!log.contains(" WARN ") && !log.contains(" ERROR "), "{log}");
 
     helm.on(&bare, &["uninstall", ANNOUNCER, CLOUD_PROVIDER]).await?;
     let left = released(&bare).await?;

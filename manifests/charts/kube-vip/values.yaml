@@ -11,6 +11,7 @@ config:
   address: ""
 
 # Settings of the program, as environment variables: docs/reference/kube-vip.md lists all. An empty one counts as unset.
+# The defaults of lb_enable, lb_port and vip_leaderelection reach the pod only where they have an effect.
 env:
   vip_interface: ""
   vip_arp: "true"

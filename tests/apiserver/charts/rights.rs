@@ -25,11 +25,11 @@ const NAMESPACE: &str = "edge";
 fn installations() -> [Value; 4] {
     [
         json!({"tenant_isolation": true, "lb_port": 443, "bgp_listen": true, "bgp_peers": "192.0.2.1:65000",
-               "address": "192.0.2.41", "vip_leasename": "control/lock"}),
+               "address": "192.0.2.41", "vip_leasename": "control/lock", "KUBEVIP_CONFIG_MAP": "kubevip"}),
         json!({"svc_enable": false, "cp_enable": true, "address": "192.0.2.41", "tenant_isolation": true,
-               "bgp_enable": true, "bgp_peers": "192.0.2.1:65000"}),
+               "bgp_enable": true, "bgp_peers": "192.0.2.1:65000", "KUBEVIP_CONFIG_MAP": "kubevip"}),
         json!({"svc_enable": false, "cp_enable": null, "vip_address": "192.0.2.41", "lb_port": 443,
-               "annotation": "example.com", "svc_leasename": "services/lock"}),
+               "annotation": "example.com", "svc_leasename": "services/lock", "vip_leaderelection": "0"}),
         json!({"svc_enable": false, "cp_enable": true, "address": "192.0.2.41", "vip_cloud_api_file": "/etc/cloud/api.yaml"}),
     ]
 }

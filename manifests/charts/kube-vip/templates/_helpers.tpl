@@ -58,6 +58,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- if not (kindIs "invalid" $value) }}{{ $_ := set $all $name (dict "value" (include "kube-vip.text" $value)) }}{{ end -}}
 {{- end -}}
 {{- range $name, $value := (include "kube-vip.features" . | fromJson).poolsVariables }}{{ $_ := set $all $name (dict "value" $value) }}{{ end -}}
+{{- range (include "kube-vip.features" . | fromJson).unusedVariables }}{{ $_ := unset $all . }}{{ end -}}
 {{- range $name, $source := .Values.envValueFrom }}{{ $_ := set $all $name (dict "valueFrom" $source) }}{{ end -}}
 {{- range $name, $variable := $all }}
 - name: {{ $name }}

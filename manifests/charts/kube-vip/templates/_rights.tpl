@@ -82,16 +82,33 @@ some may come from a Secret, a ConfigMap or a file, which a chart cannot read.
 {{- $port := atoi $settings.lb_port | default 6443 -}}
 
 {{- /*
-By default the pools are in the ConfigMap of the chart kube-vip-cloud-provider. A release that may isolate tenants keeps the default of
-the program: it already reads that ConfigMap, and an upgrade to another one could take the addresses from its Services.
+Defaults of the original chart that do nothing here are left out, because the program warns of settings without effect. Beside settings
+that the chart cannot read they stay: they may override those.
 */ -}}
+{{- $env := .Values.env | default dict -}}
+{{- $defaults := dict -}}
+{{- if not $on.vip_singlenode }}{{ $defaults = dict "vip_leaderelection" "false" }}{{ end -}}
+{{- if not (or $controlPlane $loadBalancer) }}{{ $defaults = merge $defaults (dict "lb_enable" "true" "lb_port" "6443") }}{{ end -}}
+{{- $unused := list -}}
+{{- range $name, $default := $defaults -}}
+  {{- if and (not $settings.hasUnknown) (eq (include "kube-vip.text" (index $env $name)) $default) }}{{ $unused = append $unused $name }}{{ end -}}
+{{- end -}}
+
+{{- /*
+By default the pools are in the ConfigMap of the chart kube-vip-cloud-provider. A release that may isolate tenants keeps the default of
+the program: it may already read that ConfigMap, and an upgrade to another one could take the addresses from its Services.
+*/ -}}
+{{- $namesPools := or $settings.KUBEVIP_NAMESPACE $settings.KUBEVIP_CONFIG_MAP -}}
 {{- $pools := dict -}}
-{{- if and $services (not (or $settings.KUBEVIP_NAMESPACE $settings.KUBEVIP_CONFIG_MAP $on.tenant_isolation $settings.hasUnknown)) -}}
+{{- if and $services (not (or $namesPools $on.tenant_isolation $settings.hasUnknown)) -}}
   {{- $pools = dict "KUBEVIP_NAMESPACE" (include "kube-vip.namespace" .) "KUBEVIP_CONFIG_MAP" "kube-vip-cloud-provider" -}}
 {{- end -}}
 
 {{- dict
   "services" $services
+  "unusedVariables" $unused
+  "mayIsolate" (and $services (or $on.tenant_isolation $settings.hasUnknown))
+  "isolatesByDefaultPools" (and $services $on.tenant_isolation (not $namesPools) (not $settings.hasUnknown))
   "leaseNamespaces" (uniq $leaseNamespaces)
   "readsNodes" (or $services $peersFromNode $providerIDFromNode $on.enable_node_labeling)
   "labelsNode" $on.enable_node_labeling
@@ -102,6 +119,18 @@ the program: it already reads that ConfigMap, and an upgrade to another one coul
   "bindsLowPort" (or (and $on.bgp_enable $on.bgp_listen) (and $loadBalancer (lt $port 1024)))
   | toJson
 -}}
+{{- end -}}
+
+{{/*
+Fails where tenants would be isolated by a ConfigMap that nobody has named and that is not found. Without pools, kube-vip announces
+any address. "helm template" finds no object.
+*/}}
+{{- define "kube-vip.checkIsolation" -}}
+{{- if (include "kube-vip.features" . | fromJson).isolatesByDefaultPools -}}
+  {{- if not (lookup "v1" "ConfigMap" "kube-system" "kubevip") -}}
+    {{- printf "tenant_isolation limits no address without the pools, and the ConfigMap kube-system/kubevip is not found: name the one that the cloud provider reads. For its chart that is env.KUBEVIP_NAMESPACE=%s and env.KUBEVIP_CONFIG_MAP=kube-vip-cloud-provider; to keep kube-system/kubevip, set env.KUBEVIP_CONFIG_MAP=kubevip" (include "kube-vip.namespace" .) | fail -}}
+  {{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* The securityContext of the container: that of the values, restricted further, with the capability for a port below 1024 where it is needed. */}}

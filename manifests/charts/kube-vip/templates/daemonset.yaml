@@ -1,3 +1,4 @@
+{{- include "kube-vip.checkIsolation" . -}}
 {{- /* Peers in the ConfigMap may name passwords in this Secret. A mount of the values at the same path replaces it. */ -}}
 {{- $volumes := .Values.volumes | default list -}}
 {{- $mounts := .Values.volumeMounts | default list -}}
