@@ -1,5 +1,7 @@
 # A Service on a second network, whose return traffic goes back through the firewall of that network.
-# First give the label dmz=true to the nodes whose eth1 is in the DMZ. For a tagged VLAN, add "vlan: 200" to the pool.
+# First give the label dmz=true to the nodes whose eth1 is in the DMZ, and give each an IPv4 address there: without one,
+# open connections end when the VIP moves, and the Service gets the Warning ConnectionsNotKept.
+# For a tagged VLAN, add "vlan: 200" to the pool.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,5 @@
-# Egress: all pods of the Service connect from its address. With Calico, set egress_podcidr on the DaemonSet first.
+# Egress: all pods of the Service connect from its address.
+# If the Nodes have no spec.podCIDRs, or the pods are not in them, as with Calico, set egress_podcidr on the DaemonSet first.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -7,7 +7,8 @@ remotePeers:
 - {id: lb3, address: 192.168.0.13}
 vip: 192.168.0.100
 interface: eth0
-# helloKeyFile: /etc/kube-vip/key   # the same secret on all hosts; without it they talk in the clear
+# Make the key once, and copy it to the other hosts: (umask 077; head -c 32 /dev/urandom | base64 > /etc/kube-vip/key)
+helloKeyFile: /etc/kube-vip/key
 loadBalancers:
 - name: web
   port: 80

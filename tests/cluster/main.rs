@@ -5,4 +5,5 @@ mod disruptive;
 mod kubeadm_guide;
 mod networks;
 mod privilege;
+mod quiet;
 mod services;

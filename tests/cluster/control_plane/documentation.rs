@@ -1,5 +1,6 @@
 //! What docs/guides/troubleshooting.md tells people to type on a control plane.
 
+use crate::quiet::Logs;
 use anyhow::{Context, Result, ensure};
 use tests::control_planes::ControlPlanes;
 use tests::documents::commands;
@@ -21,6 +22,7 @@ fn command(part: &str) -> Result<String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn static_pod_names_vip_owner_and_api_answers_on_loopback() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
+    let earlier_logs = Logs::read(&control_planes.cluster).await?;
     let node = control_planes.members().await?.pop().context("there is no control plane")?;
     let mut bash = Command::new("bash");
     bash.args(["-euo", "pipefail", "-c", &command(POD)?.replace(POD, &format!("kube-vip-{node}"))]);
@@ -31,5 +33,5 @@ async fn static_pod_names_vip_owner_and_api_answers_on_loopback() -> Result<()> 
     let ask = command("127.0.0.1:6443/readyz")?;
     let said = control_planes.cluster.bed.script(&["exec", &node, "bash", "-c", &ask]).await?;
     ensure!(said.contains("readyz check passed"), "the API server of {node} says:\n{said}");
-    Ok(())
+    earlier_logs.check_quiet_since(&control_planes.cluster).await
 }

@@ -1,5 +1,6 @@
 //! The files in examples/, with the addresses and the image of the test cluster.
 
+use crate::quiet::Logs;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -13,7 +14,7 @@ use tests::cluster::workspace::{GREETING, Workspace};
 use tests::cluster::{Cluster, LATER, SYSTEM, wait};
 use tests::dhcp_servers::DhcpServer;
 use tests::dsr::await_shares;
-use tests::e2e_hosts::{NODES, ipv4, ipv6};
+use tests::e2e_hosts::{NODES, ipv4, ipv6, number_of};
 use tests::egress::{SERVER, SERVER_IPS, Server};
 use tests::lan::remote_hosts::Beyond;
 use tests::local::root;
@@ -36,6 +37,7 @@ const CHANGES: [(&str, &str); 4] = [
 struct Example {
     workspace: Workspace,
     _pools: FormerPools,
+    earlier_logs: Logs,
 }
 
 impl Example {
@@ -47,6 +49,7 @@ impl Example {
         let example = Self {
             _pools: cluster.without_pools().await?,
             workspace: Workspace::named(cluster, namespace).await?,
+            earlier_logs: Logs::read(cluster).await?,
         };
         let path = copy.join("examples").join(name);
         let flag = if path.is_dir() { "-k" } else { "-f" };
@@ -79,6 +82,10 @@ impl Example {
         Ok(())
     }
 
+    async fn check_quiet(&self) -> Result<()> {
+        self.earlier_logs.check_quiet_since(&self.workspace.cluster).await
+    }
+
     async fn await_pods(&self) -> Result<()> {
         let namespace = &self.workspace.name;
         let wait = ["-n", namespace, "rollout", "status", "deployment/web", "--timeout=60s"];
@@ -103,6 +110,17 @@ fn copy_adapted(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Writes the networks of pods into the Nodes, as most clusters have them. The test cluster has fixed ones, and allocates none.
+async fn record_pod_networks() -> Result<()> {
+    for node in NODES {
+        let number = number_of(node)?;
+        let networks = [format!("10.244.{number}.0/24"), format!("fd44:0:0:{number}::/64")];
+        let patch = json!({"spec": {"podCIDR": networks[0], "podCIDRs": networks}});
+        output(kubectl(&["patch", "node", node, "--patch", &patch.to_string()])).await?;
+    }
+    Ok(())
+}
+
 /// Removes the announcers of the tenants example when it is dropped.
 struct RemoveAnnouncers;
 
@@ -120,14 +138,16 @@ async fn layer2_example_answers_on_the_first_address_of_its_pool() -> Result<()>
     let example =
         Example::apply(&Cluster::with_slow_hellos().await?, "layer2.yaml", "example-layer2")
             .await?;
-    example.reach_web(&[ipv4(200)]).await
+    example.reach_web(&[ipv4(200)]).await?;
+    example.check_quiet().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dual_stack_example_answers_on_both_families() -> Result<()> {
     let cluster = Cluster::with_slow_hellos().await?;
     let example = Example::apply(&cluster, "dual-stack.yaml", "example-dual-stack").await?;
-    example.reach_web(&[ipv4(200), ipv6(200)]).await
+    example.reach_web(&[ipv4(200), ipv6(200)]).await?;
+    example.check_quiet().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -139,7 +159,7 @@ async fn named_pools_example_answers_on_an_internal_and_a_shared_public_address(
         assert_eq!(example.addresses(service).await?, [ipv4(216)]);
         example.reach(ipv4(216), port).await?;
     }
-    Ok(())
+    example.check_quiet().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -147,7 +167,8 @@ async fn dhcp_example_answers_on_a_leased_address() -> Result<()> {
     let cluster = Cluster::with_slow_hellos().await?;
     let _server = DhcpServer::dnsmasq(&cluster.bed, 120..=120, "--no-ping").await?;
     let example = Example::apply(&cluster, "dhcp.yaml", "example-dhcp").await?;
-    example.reach_web(&[ipv4(120)]).await
+    example.reach_web(&[ipv4(120)]).await?;
+    example.check_quiet().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -170,12 +191,13 @@ async fn dsr_example_is_answered_by_pods_on_several_nodes() -> Result<()> {
         nodes.insert(pod.node.as_str());
     }
     assert_eq!(nodes, workers.into());
-    Ok(())
+    example.check_quiet().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn egress_example_connects_from_its_address() -> Result<()> {
     let cluster = Cluster::with_slow_hellos().await?;
+    record_pod_networks().await?;
     let _host = Beyond::make(&cluster.bed, SERVER, 1).await?;
     let server = Server::listen(&cluster.bed, SERVER, 443)?;
     let example = Example::apply(&cluster, "egress.yaml", "example-egress").await?;
@@ -186,7 +208,7 @@ async fn egress_example_connects_from_its_address() -> Result<()> {
         sources.push(server.open(&pod, SERVER_IPS[0]).await?.source.ip());
     }
     assert_eq!(sources, [ipv4(222); 2]);
-    Ok(())
+    example.check_quiet().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -205,7 +227,8 @@ async fn ingress_example_leads_to_both_ports_of_a_controller() -> Result<()> {
     example.workspace.start_backend_from("controller", 1, &controller).await?;
     assert_eq!(example.addresses("ingress").await?, [ipv4(223)]);
     example.reach(ipv4(223), 80).await?;
-    example.reach(ipv4(223), 443).await
+    example.reach(ipv4(223), 443).await?;
+    example.check_quiet().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -226,7 +249,7 @@ async fn bgp_example_is_reached_through_its_router() -> Result<()> {
         output(curl)
     });
     ensure!(page.await?.starts_with(GREETING));
-    Ok(())
+    example.check_quiet().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -237,6 +260,7 @@ async fn tenants_example_keeps_the_tenant_in_its_pool() -> Result<()> {
     cluster.await_cloud_provider().await?;
     cluster.await_announcers().await?;
     example.reach_web(&[ipv4(211)]).await?;
+    example.check_quiet().await?;
     let wanted = NewService::called("foreign").annotated(LOADBALANCER_IPS, &ipv4(205).to_string());
     example.workspace.create(wanted).await?.event("NotAllowed", LATER).await.map(drop)
 }

@@ -6,6 +6,7 @@
 mod client;
 
 use super::examples::adapted;
+use crate::quiet::Logs;
 use announcer_core::model::bgp_peer::PeerName;
 use anyhow::{Result, ensure};
 use client::{reach, undisturbed};
@@ -275,8 +276,11 @@ async fn pools_work_side_by_side_and_edits_disturb_no_other_pool() -> Result<()>
     label_node("n2", "rack=a").await?;
     label_node("n3", "rack=b").await?;
     label_node("n2", "dmz=true").await?;
+    // As the example asks. n3 takes the DMZ over later, and shows that it also works without.
+    cluster.bed.ip("n2", "address add 203.0.113.12/24 dev eth1\n").await?;
 
     let _pools = cluster.without_pools().await?;
+    let earlier_logs = Logs::read(&cluster).await?;
     let racks = apply_example(&cluster, "two-racks").await?;
     let dmz = apply_example(&cluster, "dmz").await?;
     patch_pools(json!({"range-example-dmz": "198.18.1.150-198.18.1.151"})).await?;
@@ -296,5 +300,6 @@ async fn pools_work_side_by_side_and_edits_disturb_no_other_pool() -> Result<()>
         services: &services,
     };
     scenario.check_announcements().await?;
+    earlier_logs.check_quiet_since(&cluster).await?;
     scenario.edit_under_traffic().await
 }
