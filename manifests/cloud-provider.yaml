@@ -13,6 +13,13 @@ rules:
 - apiGroups: [""]
   resources: [services]
   verbs: [list, watch, patch]
+- apiGroups: [""]   # the condition kube-vip.io/Ready
+  resources: [services/status]
+  verbs: [patch]
+- apiGroups: [""]   # to name a ConfigMap with pools that is in the wrong place
+  resources: [configmaps]
+  resourceNames: [kubevip, kube-vip]
+  verbs: [list]
 - apiGroups: [""]   # their addresses are not given to Services
   resources: [nodes]
   verbs: [list, watch]
@@ -51,6 +58,10 @@ rules:
   resources: [leases]
   resourceNames: [plndr-cp-lock]
   verbs: [list, watch]
+- apiGroups: [coordination.k8s.io]   # whether any announcer runs
+  resources: [leases]
+  resourceNames: [plndr-svcs-lock]
+  verbs: [list]
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [kube-vip-cloud-controller]

@@ -17,6 +17,7 @@ pub mod metrics;
 mod passwords;
 pub mod peer;
 mod peer_bfd;
+mod session_results;
 pub mod socket;
 pub mod socket_options;
 pub mod status;
@@ -103,8 +104,10 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let (bfd, bfd_task) = bfd::start_on_demand(context.clock, bfd_metrics);
     daemon.spawn_fallible("BFD", bfd_task);
     let (events_tx, events_rx) = mpsc::channel(PEER_EVENT_QUEUE);
-    daemon
-        .spawn("BGP events", run_event_reporter(node.clone(), context.recorder.clone(), events_rx));
+    let failures_tx = session_results::start(context, daemon);
+    let reporter =
+        run_event_reporter(node.clone(), context.recorder.clone(), events_rx, failures_tx);
+    daemon.spawn("BGP events", reporter);
     let advertisements_rx =
         daemon.watch_plan_part(|plan, _| Arc::new(Advertisements::of_plan(plan)));
     let inputs = SpeakerInputs {

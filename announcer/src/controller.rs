@@ -147,7 +147,7 @@ impl Controller {
                     let _ = reply_tx.send(self.planner.service_report());
                 }
                 () = self.ownership_reporter.flush_due() => {}
-                _ = ticks.tick() => {}
+                _ = ticks.tick() => self.update_undone_services(),
                 () = sleep_until(next_timeout) => {}
                 () = signals::wait_for_shutdown(&mut shutdown_rx), if shutdown_at.is_none() => {
                     shutdown_at = Some(self.clock.instant(self.clock.now() + self.shutdown_delay()));
@@ -203,6 +203,15 @@ impl Controller {
             status_patches.forget_writes(key);
         }
         self.planner.handle_input(self.clock.now(), event);
+    }
+
+    fn update_undone_services(&mut self) {
+        let Some(status_patches) = &mut self.status_patches else { return };
+        let undone = status_patches.undone_services();
+        if *undone != self.planner.state().common.cluster.undone_services {
+            let event = ClusterEvent::UndoneServicesChanged(undone.clone());
+            self.handle_event(Event::Cluster(event));
+        }
     }
 
     fn update_network(&mut self) {

@@ -83,6 +83,16 @@ impl ConfigMapReporter {
         }
     }
 
+    /// Records the Warnings of the last version again, because their Events expire.
+    pub(crate) fn repeat_warnings(&mut self, ipam: &IpamState) {
+        let (Some(config_map), Some(data)) = (ipam.config_map(), &self.data) else { return };
+        let problems = key_problems(data, ipam).into_iter().take(MAX_PROBLEMS);
+        let events: Vec<_> = problems.map(warning_event).collect();
+        if !events.is_empty() {
+            self.warning_task = Some(self.spawn_recording(config_map, events));
+        }
+    }
+
     /// Records the Normal Event of the last version, if it is due. Called after each plan: the
     /// usage of the pools is known only when all Services have been listed.
     pub(crate) fn report_acceptance(&mut self, ipam: &IpamState) {

@@ -12,7 +12,9 @@ use crate::config::Config;
 use crate::config_map_reporter::ConfigMapReporter;
 use crate::metal::MetalDriver;
 use crate::metrics::Metrics;
+use crate::ready_writer::{ReadyEvent, ReadyWriter};
 use crate::reserved_addresses::watch_reserved_addresses;
+use crate::similar_config_map;
 use futures::future::OptionFuture;
 use ipam::fencing::{LATE_WRITE_TIMEOUT, UNFENCED_READ_INTERVAL};
 use ipam::plan::Plan;
@@ -35,7 +37,7 @@ use shared::watch::config_map::{ConfigMapUpdate, watch_config_map};
 use shared::watch::{WatchUpdate, watch_objects};
 use shared::work_queue::{PatchOutcome, PatchQueue, VersionedPatch};
 use shared::{convert, signals};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -45,6 +47,7 @@ use types::annotations::{
     IMPLEMENTATION_LABEL, LOADBALANCER_IPS, REFUSED_ADDRESSES, SERVICE_INTERFACE,
 };
 use types::kubernetes::{ObjectKey, ResourceVersion, ServiceKey};
+use types::ready::WARNING_REPEAT_INTERVAL;
 use types::state_machine::Time;
 use types::undone_writes::WrittenFields;
 
@@ -56,6 +59,9 @@ const EVENT_QUEUE_LEN: usize = 1024;
 const MAX_UNSENT_PATCHES: usize = 64;
 /// Longest wait at shutdown for the responses to patches that were sent.
 const FINAL_RESPONSES_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Pause in the repetition of Warnings while many Events wait to be written.
+const EVENT_QUEUE_DELAY: Duration = Duration::from_millis(500);
 
 /// The parts of the program that a term uses.
 pub struct TermContext {
@@ -88,7 +94,7 @@ pub async fn run_while_leader(
     let this_term = leadership.term();
     let (events_tx, mut events_rx) = mpsc::channel(EVENT_QUEUE_LEN);
     // Weak, so that the queue still closes when the watches end.
-    let unfenced_tx = events_tx.downgrade();
+    let weak_events_tx = events_tx.downgrade();
     let client = &context.client;
     let _reserved = AbortOnDrop::spawn(
         "reserved addresses",
@@ -104,7 +110,6 @@ pub async fn run_while_leader(
         "ConfigMap watch",
         watch_pools(client.clone(), &config.pools, events_tx),
     );
-    let writer = ServiceWriter::new(client.clone(), context.clock, leadership_rx.clone());
     let metal =
         config.metal.as_ref().zip(context.cloud_client.clone()).map(|(metal, cloud_client)| {
             MetalDriver::new(
@@ -115,7 +120,7 @@ pub async fn run_while_leader(
                 leadership_rx.clone(),
             )
         });
-    let mut term = Term::new(context, config, leadership, writer, metal);
+    let mut term = Term::new(context, config, leadership, &leadership_rx, metal, weak_events_tx);
     let is_over =
         |leadership: &Leadership| !leadership.was_leader() || leadership.term() != this_term;
     loop {
@@ -125,12 +130,14 @@ pub async fn run_while_leader(
             biased;
             _ = leadership_rx.wait_for(is_over) => return false,
             () = signals::wait_for_shutdown(&mut shutdown_rx) => break,
-            () = sleep_until(unfenced_read_at) => term.start_unfenced_read(&unfenced_tx),
+            () = sleep_until(unfenced_read_at) => term.start_unfenced_read(),
+            () = sleep_until(Some(context.clock.instant(term.repeat_at))) => term.repeat_warnings(),
             outcome = term.writes.next() => term.handle_response(&outcome),
             event = events_rx.recv() => {
                 let Some(event) = event else { return false };
                 term.handle_events(event, &mut events_rx);
             }
+            event = term.ready.next() => term.handle_ready_event(event),
             Some(()) = OptionFuture::from(term.metal.as_mut().map(MetalDriver::process_next_event)) => term.plan_and_queue_patches(context.clock.now()),
         }
     }
@@ -149,7 +156,13 @@ struct Term<'a> {
     ipam: IpamState,
     metal: Option<MetalDriver>,
     writes: PatchQueue<AddressPatch>,
+    ready: ReadyWriter,
+    events_tx: mpsc::WeakSender<Event>,
     service_events: EventDeduplicator,
+    /// When to repeat Warnings, and the Services whose turn in the present round has not come yet.
+    repeat_at: Time,
+    unrepeated: BTreeSet<ServiceKey>,
+    config_map_search: Option<AbortOnDrop<()>>,
     /// Whether the ConfigMap with the address pools does not exist, which is logged once.
     config_map_missing: bool,
     config_map_reporter: ConfigMapReporter,
@@ -166,9 +179,12 @@ impl<'a> Term<'a> {
         context: &'a TermContext,
         config: &Config,
         leadership: Leadership,
-        writer: ServiceWriter,
+        leadership_rx: &watch::Receiver<Leadership>,
         metal: Option<MetalDriver>,
+        events_tx: mpsc::WeakSender<Event>,
     ) -> Self {
+        let (client, clock) = (&context.client, context.clock);
+        let writer = || ServiceWriter::new(client.clone(), clock, leadership_rx.clone());
         let class = config.class.clone();
         let ipam = if leadership.follows_clean_release() {
             IpamState::new(class)
@@ -189,7 +205,12 @@ impl<'a> Term<'a> {
                 context.client.clone(),
                 context.recorder.clone(),
             ),
-            writes: PatchQueue::new(writer).with_undo_reporter(undo_reporter),
+            writes: PatchQueue::new(writer()).with_undo_reporter(undo_reporter),
+            ready: ReadyWriter::new(client.clone(), clock, writer(), &config.control_plane_leases),
+            events_tx,
+            repeat_at: clock.now() + WARNING_REPEAT_INTERVAL,
+            unrepeated: BTreeSet::new(),
+            config_map_search: None,
             service_events: EventDeduplicator::new(context.recorder.clone()),
             unqueued: BTreeMap::new(),
             unfenced_read_at: context.clock.now() + LATE_WRITE_TIMEOUT,
@@ -202,12 +223,12 @@ impl<'a> Term<'a> {
     }
 
     /// Starts to read the Services whose fencing updates keep failing, unless that is under way.
-    fn start_unfenced_read(&mut self, events_tx: &mpsc::WeakSender<Event>) {
+    fn start_unfenced_read(&mut self) {
         self.unfenced_read_at = self.context.clock.now() + UNFENCED_READ_INTERVAL;
         if self.unfenced_reader.as_ref().is_some_and(|reader| !reader.is_finished()) {
             return;
         }
-        let Some(events_tx) = events_tx.upgrade() else { return };
+        let Some(events_tx) = self.events_tx.upgrade() else { return };
         let keys = self.ipam.unfenced_services();
         let reader = read_unfenced(self.context.client.clone(), keys, events_tx);
         self.unfenced_reader = Some(AbortOnDrop::spawn("unfenced Services", reader));
@@ -231,12 +252,75 @@ impl<'a> Term<'a> {
         if let Some(metal) = &mut self.metal {
             metal.advance(&mut self.ipam, &self.context.metrics);
         }
-        for key in self.ipam.take_replanned() {
+        let mut replanned = self.ipam.take_replanned();
+        if self.ready.conditions.observe_nodes(&self.ipam, now) {
+            replanned.extend(self.ipam.services().cloned());
+        }
+        for key in replanned {
             self.sync_service_warning_and_patch(key, now);
         }
         self.queue_patches();
         self.context.metrics.update_pools(&self.ipam);
         self.config_map_reporter.report_acceptance(&self.ipam);
+        self.search_config_map_while_missing();
+    }
+
+    fn search_config_map_while_missing(&mut self) {
+        let Some(wanted) = self.ipam.config_map().filter(|_| self.ipam.lacks_config_map()) else {
+            self.config_map_search = None;
+            return;
+        };
+        if self.config_map_search.is_none() {
+            let client = self.context.client.clone();
+            let search = similar_config_map::search(client, wanted.clone(), self.events_tx.clone());
+            self.config_map_search = Some(AbortOnDrop::spawn("similar ConfigMap", search));
+        }
+    }
+
+    fn handle_ready_event(&mut self, event: ReadyEvent) {
+        for key in self.ready.handle(event, &self.ipam) {
+            self.ready.update(&self.ipam, &key);
+            // The Event about a write that is rejected stays the current one.
+            if !self.ipam.current_plan().writes.contains_key(&key) {
+                self.service_events.record_if_changed(&key, self.warning_event(&key));
+            }
+        }
+    }
+
+    /// Records the Warnings that are still true again, no faster than Events are written.
+    fn repeat_warnings(&mut self) {
+        let now = self.context.clock.now();
+        if self.unrepeated.is_empty() {
+            self.config_map_reporter.repeat_warnings(&self.ipam);
+            self.ipam.forget_occupied_addresses();
+            self.plan_and_queue_patches(now);
+            self.unrepeated = self.service_events.services().cloned().collect();
+        }
+        while self.context.recorder.has_room_for_warnings()
+            && let Some(key) = self.unrepeated.pop_first()
+        {
+            // A write that is still rejected gets its Event again at the next attempt.
+            self.service_events.record_if_changed(&key, None);
+            self.service_events.record_if_changed(&key, self.warning_event(&key));
+        }
+        let pause =
+            if self.unrepeated.is_empty() { WARNING_REPEAT_INTERVAL } else { EVENT_QUEUE_DELAY };
+        self.repeat_at = now + pause;
+    }
+
+    /// Returns the Warning Event that the Service `key` should have.
+    fn warning_event(&self, key: &ServiceKey) -> Option<EventRequest> {
+        let uid = self.ipam.uid(key);
+        if let Some(warning) = AllocationWarning::of_service(self.ipam.current_plan(), key) {
+            return Some(warning.warning_event(key, uid));
+        }
+        let problem = self.ready.conditions.warning(&self.ipam, key)?;
+        Some(EventRequest {
+            subject: Subject::Service { key: key.clone(), uid: uid?.to_owned() },
+            severity: Severity::Warning,
+            message: problem.text().to_owned(),
+            reason: problem.reason,
+        })
     }
 
     fn apply_event(&mut self, event: Event) {
@@ -256,14 +340,12 @@ impl<'a> Term<'a> {
         self.config_map_reporter.report_version(data, &self.ipam, &self.context.metrics);
     }
 
-    /// Publishes the plan of one Service: its Warning Event, the refusal metric and its patch.
+    /// Publishes the plan of one Service: its condition, its Warning Event, the refusal metric and its patch.
     fn sync_service_warning_and_patch(&mut self, key: ServiceKey, now: Time) {
+        self.ready.update(&self.ipam, &key);
         let plan = self.ipam.current_plan();
-        let warning = AllocationWarning::of_service(plan, &key);
-        let event =
-            warning.as_ref().map(|warning| warning.warning_event(&key, self.ipam.uid(&key)));
-        if self.service_events.record_if_changed(&key, event)
-            && let Some(AllocationWarning::Refused(refusal)) = warning
+        if self.service_events.record_if_changed(&key, self.warning_event(&key))
+            && let Some(refusal) = plan.refusals.get(&key)
         {
             self.context.metrics.count_refusal(refusal.reason);
         }

@@ -8,4 +8,6 @@ pub mod controller;
 mod metal;
 pub mod metrics;
 mod original_provider;
+mod ready_writer;
 pub mod reserved_addresses;
+mod similar_config_map;

@@ -36,6 +36,7 @@ use types::kubernetes::{
 };
 use types::labels::Labels;
 use types::metal::Location;
+use types::misspelt_annotations;
 use types::port_mapping::PortMappingOptions;
 use types::settings::parse_go_bool;
 use types::status_conditions::StatusConditions;
@@ -159,6 +160,7 @@ fn service_options(
         allocation_record: annotations.get(ALLOCATION).map(|text| text.as_str().into()),
         egress: EgressOptions::parse(annotations).map(Box::new),
         allocation: AllocationOptions::read(annotations, spec.selector.as_ref()).map(Box::new),
+        misspelt_annotation: misspelt_annotation(annotations, spec),
         labels: selectable_labels(labels, spec),
         lost_nodes: lost_nodes::options(annotations, labels, spec),
         dsr: DsrOptions {
@@ -172,6 +174,17 @@ fn service_options(
             health_check_port: spec.health_check_node_port.and_then(|port| port.try_into().ok()),
         },
     }
+}
+
+fn misspelt_annotation(
+    annotations: &BTreeMap<String, String>,
+    spec: &core::ServiceSpec,
+) -> Option<Box<str>> {
+    if spec.type_.as_deref() != Some("LoadBalancer") {
+        return None;
+    }
+    misspelt_annotations::warning(annotations.keys().map(String::as_str))
+        .map(String::into_boxed_str)
 }
 
 /// Returns the labels that the selectors of pools see.

@@ -529,6 +529,11 @@ impl EventDeduplicator {
         true
     }
 
+    /// Returns the Services that have a current Event.
+    pub fn services(&self) -> impl Iterator<Item = &ServiceKey> {
+        self.reported.keys()
+    }
+
     /// Replaces the current Events of all Services. Takes O(n) in the size of the set.
     pub fn replace_all(&mut self, current: BTreeMap<ServiceKey, EventRequest>) {
         self.reported.retain(|key, _| current.contains_key(key));

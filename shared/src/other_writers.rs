@@ -8,10 +8,10 @@ use k8s_openapi::api::core::v1::{Node, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{Api, Client};
 use serde_json::Value;
-use types::annotations::FIELD_MANAGER;
+use types::annotations::{FIELD_MANAGER, PROBLEM};
 use types::kubernetes::{NodeName, ServiceKey};
+use types::undone_writes::UNDONE_REASON;
 
-const REASON: &str = "UpdateUndone";
 /// Most field managers in one message.
 const MAX_MANAGERS: usize = 3;
 
@@ -34,7 +34,9 @@ fn patched_fields(patch: &Value) -> Vec<String> {
     let mut fields = Vec::new();
     for (pointer, prefix) in parts {
         if let Some(Value::Object(part)) = patch.pointer(pointer) {
-            fields.extend(part.keys().map(|name| format!("{prefix}{name}")));
+            // That annotation goes with all conditions, also where there is nothing to remove.
+            let names = part.keys().filter(|name| *name != PROBLEM);
+            fields.extend(names.map(|name| format!("{prefix}{name}")));
         }
     }
     if patch.pointer("/metadata/finalizers").is_some() {
@@ -54,7 +56,7 @@ async fn report_service(
     let metadata = read_metadata(&services, &key.name).await.unwrap_or_default();
     let message = describe(&format!("Service {key}"), &fields, &metadata);
     let uid = metadata.uid.unwrap_or_default();
-    report(&recorder, Subject::ServiceTopic { key, uid, topic: REASON.to_owned() }, message);
+    report(&recorder, Subject::ServiceTopic { key, uid, topic: UNDONE_REASON.to_owned() }, message);
 }
 
 /// Logs and records that the labels of the Node `name` are being undone.
@@ -63,12 +65,12 @@ pub async fn report_node_labels(client: Client, recorder: &EventRecorder, name: 
     let metadata = read_metadata(&nodes, &name.0).await.unwrap_or_default();
     let fields = ["the labels with its addresses".to_owned()];
     let message = describe(&format!("Node {name}"), &fields, &metadata);
-    report(recorder, Subject::Node { name, topic: REASON.to_owned() }, message);
+    report(recorder, Subject::Node { name, topic: UNDONE_REASON.to_owned() }, message);
 }
 
 fn report(recorder: &EventRecorder, subject: Subject, message: String) {
     tracing::warn!(event = %message, "another program undoes our updates");
-    let reason = REASON.to_owned();
+    let reason = UNDONE_REASON.to_owned();
     recorder.record(EventRequest { subject, severity: Severity::Warning, reason, message });
 }
 

@@ -74,6 +74,8 @@ pub struct PatchQueue<C> {
     /// Services with an unconfirmed write, which may still take effect.
     unconfirmed: BTreeSet<ServiceKey>,
     undone: UndoneWrites<ServiceKey>,
+    /// Services whose patch has had to wait for that reason.
+    undone_services: BTreeSet<ServiceKey>,
     undo_reporter: Option<UndoReporter>,
     undo_reports: FuturesUnordered<BoxFuture<'static, ()>>,
 }
@@ -88,6 +90,7 @@ impl<C: VersionedPatch> PatchQueue<C> {
             in_flight: FuturesUnordered::new(),
             unconfirmed: BTreeSet::new(),
             undone: UndoneWrites::default(),
+            undone_services: BTreeSet::new(),
             undo_reporter: None,
             undo_reports: FuturesUnordered::new(),
         }
@@ -103,6 +106,13 @@ impl<C: VersionedPatch> PatchQueue<C> {
     /// Forgets what was written to the Service `key`, so that the next patch does not count as a repeat.
     pub fn forget_writes(&mut self, key: &ServiceKey) {
         self.undone.forget(key);
+    }
+
+    /// Returns the Services on which another program keeps undoing the patches.
+    pub fn undone_services(&mut self) -> &BTreeSet<ServiceKey> {
+        let now = self.writer.clock().now();
+        self.undone_services.retain(|key| self.undone.is_undone(key, now));
+        &self.undone_services
     }
 
     /// Sets the desired patch of the Service `key`; `None` removes it.
@@ -172,6 +182,7 @@ impl<C: VersionedPatch> PatchQueue<C> {
                 if self.undone.take_report(&service)
                     && let Some(reporter) = &self.undo_reporter
                 {
+                    self.undone_services.insert(service.clone());
                     self.undo_reports.push(reporter(service.clone(), &patch.merge_patch()));
                 }
                 // It waits among the retries, where it holds up no new patch.

@@ -9,6 +9,7 @@ mod deleted_pools;
 mod documentation;
 mod examples;
 mod failover;
+mod first_day;
 mod lost_nodes;
 mod planned_moves;
 mod plugin;

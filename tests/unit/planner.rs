@@ -119,7 +119,7 @@ mod view;
 
 use announcer::config::{self, Environment};
 use announcer_core::model::config::Config;
-use announcer_core::planner::{Plan, Planner};
+use announcer_core::planner::{Plan, Planner, StatusUpdate};
 use anyhow::{Context, Result, anyhow, ensure};
 use given::Given;
 use serde::Deserialize;
@@ -214,7 +214,9 @@ fn run(case: &Case) -> Result<()> {
         let end = now + Duration::from_secs(step.seconds);
         while let Some(timeout) = planner.next_timeout().filter(|at| *at <= end + REPORT_DELAY) {
             now = timeout;
-            plan = planner.handle_timeout(now).pop().unwrap_or(plan);
+            if let Some(next) = planner.handle_timeout(now).pop() {
+                plan = without_ready(next, &planner);
+            }
         }
         now = now.max(end);
         let found = view::readable(&plan, &config);
@@ -227,6 +229,25 @@ fn run(case: &Case) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Takes the condition `kube-vip.io/Ready` out of the writes of `plan`. Case files are about the rest of the status, and their
+/// Services lack it; its cases are in announcer/core/src/planner/tests/ready.rs.
+fn without_ready(mut plan: Plan, planner: &Planner) -> Plan {
+    let cluster = &planner.state().common.cluster;
+    plan.status_updates.retain(|key, update| {
+        let known = cluster.service(key).and_then(|service| service.conditions.as_deref());
+        if let Some(conditions) =
+            update.conditions.as_mut().filter(|conditions| conditions.ready.is_some())
+        {
+            conditions.set_ready(None);
+            update
+                .conditions
+                .take_if(|conditions| *conditions == known.cloned().unwrap_or_default());
+        }
+        *update != StatusUpdate { version: update.version.clone(), ..StatusUpdate::default() }
+    });
+    plan
 }
 
 /// Returns the configuration of node `n1` for `settings`, as the program reads them.

@@ -4,6 +4,7 @@
 mod charts;
 mod docs_annotations;
 mod docs_commands;
+mod docs_events;
 mod docs_links;
 mod election_rules;
 mod test_setup;

@@ -11,6 +11,7 @@ pub mod open;
 pub mod options;
 pub mod peers;
 pub(crate) mod pool_rules;
+pub mod route_delivery;
 pub mod routes;
 pub mod session_health;
 pub mod session_status;

@@ -15,6 +15,8 @@ mod leftovers;
 pub mod node_labels;
 mod ownerless;
 pub mod readiness;
+mod ready_schedule;
+mod ready_verdicts;
 mod replaced;
 mod route_delay;
 mod route_withdrawal;
@@ -255,6 +257,8 @@ impl StateMachine for Planner {
             .cluster
             .forget_written_hosts(&std::mem::take(&mut self.service_plan.no_longer_owned));
         self.state.common.ownership.forget_ended_conflicts(&plan.vip_groups);
+        // Before the limits: a condition must not be written without the addresses that it speaks of.
+        self.service_plan.ready.add_due(&mut plan.status_updates, &self.state.common, now);
         self.replaced.hold_back_removals(&mut plan.status_updates, &self.service_plan.refused, now);
         self.removal_limiter.limit(&mut plan.status_updates, &self.service_plan.refused, now);
         self.first_route_delay.hold_back(&mut plan, now);
@@ -279,6 +283,7 @@ impl StateMachine for Planner {
             self.first_route_delay.next_timeout(),
             self.route_drain.next_timeout(),
             self.stale_route_hold.next_timeout(),
+            self.service_plan.ready.next_timeout(),
             self.status_limiter.next_timeout(),
             self.rewrite_limiter.next_timeout(),
             self.removal_limiter.next_timeout(),

@@ -1,5 +1,6 @@
 //! Reports BGP session changes in the log and as Events on the Node.
 
+use crate::bgp::session_results::Failures;
 use announcer_core::bgp::fsm::SessionEvent;
 use announcer_core::bgp::notification::ErrorCode;
 use announcer_core::bgp::session_status::{CloseReason, SessionParams};
@@ -8,7 +9,7 @@ use shared::events::{EventRecorder, EventRequest, Severity, Subject};
 use std::fmt;
 use std::io;
 use std::sync::Arc;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use types::kubernetes::NodeName;
 
 /// An event of the session with one peer.
@@ -21,18 +22,44 @@ pub struct PeerEvent {
 }
 
 /// Reports all events from `events_rx` until its senders are gone.
-pub async fn run_event_reporter(
+pub(super) async fn run_event_reporter(
     node: NodeName,
     recorder: EventRecorder,
     mut events_rx: mpsc::Receiver<PeerEvent>,
+    failures_tx: watch::Sender<Failures>,
 ) {
     while let Some(PeerEvent { config, event }) = events_rx.recv().await {
         log_event(&config, &event);
         let (severity, reason) = event_severity_and_reason(&event);
         let message = event_message(&config, &event);
+        failures_tx.send_if_modified(|failures| update_failures(failures, &config, &event));
         let subject = Subject::Node { name: node.clone(), topic: config.name.to_string() };
         recorder.record(EventRequest { subject, severity, reason: reason.to_owned(), message });
     }
+}
+
+/// Keeps the most telling failure of each peer. Returns whether it has changed.
+fn update_failures(failures: &mut Failures, config: &PeerConfig, event: &SessionEvent) -> bool {
+    let reason = match event {
+        SessionEvent::Closed(reason) | SessionEvent::NotEstablished(reason)
+            if !is_expected_close(reason) =>
+        {
+            reason
+        }
+        SessionEvent::Established(_) | SessionEvent::Closed(_) => {
+            return failures.remove(&config.name).is_some();
+        }
+        _ => return false,
+    };
+    // After a notification a router refuses connections for a while. That must not replace the cause, or have
+    // the conditions of all Services written again and again.
+    let is_notification =
+        matches!(reason, CloseReason::NotificationSent(_) | CloseReason::NotificationReceived(_));
+    if !is_notification && failures.contains_key(&config.name) {
+        return false;
+    }
+    let message = event_message(config, event);
+    failures.insert(config.name.clone(), message.clone()) != Some(message)
 }
 
 /// Reports what is wrong on this node with the peer of the key `peer-NAME`.

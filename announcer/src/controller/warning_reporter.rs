@@ -8,16 +8,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use types::kubernetes::{NodeName, ServiceKey};
+use types::ready::WARNING_REPEAT_INTERVAL;
 use types::state_machine::Time;
 
 /// Pause while many Events wait to be written.
 const QUEUE_DELAY: Duration = Duration::from_millis(500);
 
-/// Reports each warning once.
+/// Reports each warning when it begins, and again before its Event expires.
 pub(super) struct WarningReporter {
     recorder: EventRecorder,
     schedule: WarningSchedule,
     paused_until: Time,
+    repeat_at: Time,
     /// Status updates that the API server rejects or does not answer, as long as they are wanted.
     rejections: BTreeMap<ServiceKey, EventRequest>,
     reported_rejections: EventDeduplicator,
@@ -32,6 +34,7 @@ impl WarningReporter {
             recorder,
             schedule: WarningSchedule::default(),
             paused_until: Time::START,
+            repeat_at: Time::START + WARNING_REPEAT_INTERVAL,
             rejections: BTreeMap::new(),
         }
     }
@@ -85,12 +88,23 @@ impl WarningReporter {
     /// Returns when to call [`Self::report_due`].
     #[must_use]
     pub(super) fn next_timeout(&self) -> Option<Time> {
+        self.next_warning().into_iter().chain([self.repeat_at]).min()
+    }
+
+    fn next_warning(&self) -> Option<Time> {
         self.schedule.next_due().map(|due| due.max(self.paused_until))
     }
 
     /// Reports the warnings that are due. They wait here while the queue of Events is long, where they would be dropped.
     pub(super) fn report_due(&mut self, now: Time) {
-        while self.next_timeout().is_some_and(|due| due <= now) {
+        if now >= self.repeat_at {
+            self.repeat_at = now + WARNING_REPEAT_INTERVAL;
+            self.schedule.repeat_all(now);
+            // The next attempt to write such a status reports it again.
+            self.rejections.clear();
+            self.reported_rejections.replace_all(BTreeMap::new());
+        }
+        while self.next_warning().is_some_and(|due| due <= now) {
             if !self.recorder.has_room_for_warnings() {
                 self.paused_until = now + QUEUE_DELAY;
             } else if let Some(DueWarning { service: key, uid, warning }) =

@@ -11,9 +11,10 @@ use shared::service_writer::ServicePart;
 use shared::work_queue::VersionedPatch;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
-use types::annotations::VIP_HOST;
+use types::annotations::{PROBLEM, VIP_HOST};
 use types::kubernetes::{Ingress, ResourceVersion};
-use types::undone_writes::WrittenFields;
+use types::ready::Ready;
+use types::undone_writes::{UNDONE_REASON, WrittenFields};
 
 /// A patch of a Service status.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,6 +36,9 @@ impl VersionedPatch for StatusPatch {
         }
         // The conditions of other programs are only copied, and may change with each of their writes.
         if let Some(conditions) = &self.0.conditions {
+            // To report that writes are undone must not count as a new value, which would end their delay.
+            let problem = conditions.ready.as_ref().and_then(Ready::problem);
+            let problem = problem.filter(|problem| problem.reason != UNDONE_REASON);
             fields.insert(
                 "conditions",
                 (
@@ -42,6 +46,7 @@ impl VersionedPatch for StatusPatch {
                     &conditions.dns_group,
                     &conditions.used_by_nodes,
                     &conditions.pool,
+                    problem,
                 ),
             );
         }
@@ -77,7 +82,10 @@ impl VersionedPatch for StatusPatch {
         let status = (!status.is_empty()).then(|| object("status", status));
         let host = self.0.vip_host.as_ref().map(|host| (VIP_HOST, Some(&host.node.0)));
         let of_features = self.0.annotations.iter().map(|(name, value)| (*name, value.as_ref()));
-        let annotations: BTreeMap<_, _> = host.into_iter().chain(of_features).collect();
+        let problem = self.0.conditions.as_ref().map(|conditions| conditions.problem_annotation());
+        let problem = problem.as_ref().map(|text| (PROBLEM, text.as_ref()));
+        let annotations: BTreeMap<_, _> =
+            host.into_iter().chain(of_features).chain(problem).collect();
         let metadata = (!annotations.is_empty())
             .then(|| ("metadata".to_owned(), json!({"annotations": annotations})));
         Value::Object(status.into_iter().chain(metadata).collect())
@@ -94,7 +102,7 @@ impl Display for StatusPatch {
                 f.write_str(&addresses.join(", "))
             }
             (None, Some(host)) => write!(f, "node {}", host.node),
-            (None, None) => f.write_str("annotations"),
+            (None, None) => f.write_str("conditions or annotations"),
         }
     }
 }

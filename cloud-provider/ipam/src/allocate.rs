@@ -1,6 +1,6 @@
 //! Chooses addresses for a Service from a pool, and parses the addresses that a Service requests.
 
-use crate::free_addresses::{FreeAddresses, PoolState};
+use crate::free_addresses::{PoolState, Reserver};
 use crate::pool_choice::{
     candidate_pools, invalid_pool_refusal, list_names, possible_fault, usable_names,
 };
@@ -295,7 +295,7 @@ fn refusal_for_offers(
     let mut refusal = match full.as_slice() {
         [] if needs_both => dual_stack_missing_refusal(first.pool),
         [] => family_unavailable_refusal(first.pool, &first.unavailable),
-        [only] => exhausted_refusal(only.pool, &only.exhausted, ipam.in_use.free_addresses()),
+        [only] => exhausted_refusal(only.pool, &only.exhausted, ipam),
         several => {
             let keys = short_list(several.iter().map(|offer| &offer.pool.key));
             let message = format!(
@@ -304,6 +304,13 @@ fn refusal_for_offers(
             Refusal::new(RefusalReason::Exhausted, message)
         }
     };
+    let occupied = ipam.reserved.get(&Reserver::OtherHost).into_iter().flatten();
+    let occupied: Vec<_> =
+        occupied.filter(|vip| full.iter().any(|offer| offer.pool.contains(**vip))).collect();
+    if !occupied.is_empty() {
+        refusal.message =
+            format!("{}. Other hosts answer for {}", refusal.message, short_list(occupied));
+    }
     let is_automatic = pool_request(service).is_none() && !first.pool.is_private();
     if is_automatic && let Some(error) = possible_fault(pools, service) {
         refusal.message = format!("{}. Another pool is invalid: {error}", refusal.message);
@@ -354,7 +361,7 @@ fn no_pool_refusal(ipam: &IpamState, pools: &Pools, service: &Service) -> Refusa
              cidr-global or range-global to the ConfigMap {config_map}"
         )
     };
-    Refusal::new(RefusalReason::NoPool, message)
+    Refusal::new(RefusalReason::NoPool, message + &ipam.hints.for_namespace(namespace))
 }
 
 /// Says why `pool` has no address that can be assigned, as the words after "since".
@@ -384,12 +391,8 @@ fn dual_stack_missing_refusal(pool: &Pool) -> Refusal {
     Refusal::new(RefusalReason::DualStackPoolMissing, message)
 }
 
-fn exhausted_refusal(
-    pool: &Pool,
-    exhausted_families: &[Family],
-    free_addresses: &FreeAddresses,
-) -> Refusal {
-    let key = &pool.key;
+fn exhausted_refusal(pool: &Pool, exhausted_families: &[Family], ipam: &IpamState) -> Refusal {
+    let (key, free_addresses) = (&pool.key, ipam.in_use.free_addresses());
     let states: Vec<_> =
         exhausted_families.iter().filter_map(|family| free_addresses.state(key, *family)).collect();
     if states.iter().all(|state| state.size == 0) {
@@ -406,6 +409,9 @@ fn exhausted_refusal(
     let reserved = states.iter().map(|state| state.reserved).fold(0, u128::saturating_add);
     let reserved_note = match reserved {
         0 => String::new(),
+        reserved if ipam.reserved.contains_key(&Reserver::OtherHost) => {
+            format!(", {reserved} of them by hosts")
+        }
         reserved => format!(", {reserved} of them by nodes and the control plane"),
     };
     let message = format!(

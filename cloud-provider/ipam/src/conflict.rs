@@ -33,7 +33,9 @@ impl IpamState {
         addresses: &[Vip],
     ) -> Option<Refusal> {
         addresses.iter().find_map(|vip| {
-            let mut reservers = self.in_use.reservers(*vip);
+            // Nodes find out for themselves whether another host still has a requested address.
+            let mut reservers =
+                self.in_use.reservers(*vip).filter(|it| **it != Reserver::OtherHost);
             if let Some(reserver) = reservers.find(|it| !is_only_listed_by(it, requester, *vip)) {
                 return Some(reserved_refusal(*vip, reserver));
             }
@@ -146,7 +148,7 @@ fn is_only_listed_by(reserver: &Reserver, record: &ServiceRecord, vip: Vip) -> b
         Reserver::Node(name) => record.owned.contains(&vip) || nodes.any(|(node, _)| node == name),
         // An API server may advertise whichever address its kubelet has chosen.
         Reserver::ApiServers(_) => record.owned.contains(&vip) || nodes.next().is_some(),
-        Reserver::ControlPlaneEndpoint | Reserver::ControlPlaneVip => false,
+        Reserver::ControlPlaneEndpoint | Reserver::ControlPlaneVip | Reserver::OtherHost => false,
     }
 }
 

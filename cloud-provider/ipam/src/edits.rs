@@ -36,6 +36,9 @@ impl IpamState {
         if !is_edited && let Some(decision) = self.decide_move(record, &wanted.addresses)? {
             return Ok(decision);
         }
+        if !is_edited && let Some(decision) = self.decide_replacement(record) {
+            return Ok(decision);
+        }
         self.check_requested(record, &wanted.addresses)?;
         let mut write = ServiceWrite::adopt(service);
         match self.add_missing_family(record, &wanted) {

@@ -413,6 +413,8 @@ pub enum Reserver {
     ControlPlaneEndpoint,
     /// The VIP of the control plane, from the annotation of its Lease.
     ControlPlaneVip,
+    /// A host that has answered for a newly chosen address. Services may still request it.
+    OtherHost,
 }
 
 impl fmt::Display for Reserver {
@@ -422,6 +424,7 @@ impl fmt::Display for Reserver {
             Self::ApiServers(_) => f.write_str("an API server"),
             Self::ControlPlaneEndpoint => f.write_str("the control plane (controlPlaneEndpoint)"),
             Self::ControlPlaneVip => f.write_str("the control plane (its VIP)"),
+            Self::OtherHost => f.write_str("another host"),
         }
     }
 }

@@ -38,6 +38,7 @@ impl IpamState {
         }
         self.release_forbidden_addresses();
         while let Some(key) = self.to_reconcile.pop_first() {
+            self.reserve_occupied_address(&key);
             let Some(record) = self.records.get(&key) else { continue };
             let (decision, need) = self.decide_with_cloud(record, self.decide_for_service(record));
             if let Some(warning) = self.unmet_request(record, &decision) {
@@ -286,11 +287,16 @@ impl IpamState {
             ServiceDecision::UpToDate(addresses) => {
                 self.mark_owned(key, &addresses);
                 if !addresses.is_empty() {
-                    shortage = self.records.get(key).and_then(|it| self.second_family_shortage(it));
+                    shortage =
+                        self.records.get(key).and_then(|record| match self.replacement(record) {
+                            Some(Err(refusal)) => refusal.shortage.map(|shortage| *shortage),
+                            _ => self.second_family_shortage(record),
+                        });
                 }
                 Vec::new()
             }
             ServiceDecision::Write(write, addresses) => {
+                self.mark_new(key, &addresses);
                 self.mark_owned(key, &addresses);
                 self.plan.writes.insert(key.clone(), write);
                 addresses
@@ -323,12 +329,23 @@ impl IpamState {
             let addresses = service.requested_addresses().unwrap_or_default();
             if self.plan.unmet_requests.contains_key(key)
                 || missing_family(service, &addresses).is_some()
+                || self.replacement(record).is_some()
                 || self.has_outdated_pool_record(service, &addresses)
             {
                 dependent.push(key.clone());
             }
         }
         self.to_reconcile.extend(dependent);
+    }
+
+    /// Takes note of those of `addresses` that the Service has not had before.
+    fn mark_new(&mut self, key: &ServiceKey, addresses: &[AddressRequest]) {
+        let Some(record) = self.records.get_mut(key) else { return };
+        for vip in requested_vips(addresses) {
+            if !record.held.contains(&vip) {
+                record.never_reported.insert(vip);
+            }
+        }
     }
 
     /// Marks the addresses as owned by the Service. A Service that is being removed gets none and keeps what it owns

@@ -3,6 +3,7 @@
 use crate::allocation_record::{accepted_vips, has_edited_annotation};
 use crate::cloud_needs::{CloudNeeds, requests_nothing};
 use crate::free_addresses::{AddressUsage, PoolState, Reserver};
+use crate::missing_config_map::ConfigMapHints;
 use crate::plan::Plan;
 use crate::pool_choice::AutomaticPools;
 use crate::port_ranges::PortRanges;
@@ -53,6 +54,9 @@ pub struct IpamState {
     pub(crate) class: Option<String>,
     /// The ConfigMap with the address pools, for messages.
     pub(crate) config_map: Option<ObjectKey>,
+    pub(crate) hints: ConfigMapHints,
+    /// Number of the statuses that nodes were seen to write.
+    pub(crate) node_writes: u64,
     /// Services to reconcile in the next plan.
     pub(crate) to_reconcile: BTreeSet<ServiceKey>,
     /// Services to reconcile as soon as the pools are known.
@@ -83,6 +87,8 @@ pub(crate) struct ServiceRecord {
     pub(crate) new_ports: Vec<ServicePort>,
     /// The owned addresses that are not in its pool any more.
     pub(crate) outside_pool: SortedVecSet<Vip>,
+    /// The addresses that it has got from this provider, and that have never been in its status.
+    pub(crate) never_reported: SortedVecSet<Vip>,
     /// Its request before `kubectl replace` removed our label and records, until they are written again.
     /// `None` also if neither version requests anything. Without it, a leftover annotation of MetalLB
     /// would look like the request of a new Service.
@@ -146,8 +152,12 @@ impl IpamState {
                     self.to_reconcile.append(&mut self.waiting_for_pools);
                 }
             }
+            Event::SimilarConfigMapFound(similar) => {
+                self.set_hints(self.hints.with_similar(similar))
+            }
             Event::PoolsChanged(data) => {
                 self.set_tenant_pools_exist(data.is_some());
+                self.set_hints(self.hints.with_data(data.as_ref()));
                 self.apply_pools(Pools::parse(&data.unwrap_or_default()));
             }
         }
@@ -191,6 +201,25 @@ impl IpamState {
     #[must_use]
     pub const fn refusal_counts(&self) -> &BTreeMap<RefusalReason, usize> {
         &self.refusal_counts
+    }
+
+    /// Returns whether a Service waits for a ConfigMap that is missing or empty, so that it is worth looking for a similar one.
+    #[must_use]
+    pub fn lacks_config_map(&self) -> bool {
+        let waiting = self.refusal_counts.get(&RefusalReason::NoPool);
+        self.hints.is_empty() && waiting.is_some_and(|count| *count > 0)
+    }
+
+    fn set_hints(&mut self, hints: ConfigMapHints) {
+        if hints != self.hints {
+            self.hints = hints;
+            self.to_reconcile.extend(self.plan.refusals.keys().cloned());
+        }
+    }
+
+    /// Returns all known Services.
+    pub fn services(&self) -> impl Iterator<Item = &ServiceKey> {
+        self.records.keys()
     }
 
     /// Returns the UID of a known Service.
@@ -253,6 +282,9 @@ impl IpamState {
             );
             return;
         };
+        if is_managed && is_written_by_node(&known.service, &service) {
+            self.node_writes = self.node_writes.wrapping_add(1);
+        }
         if let Some(group) = self.sharing_group(&known.service) {
             for vip in &known.held {
                 self.sharing_keys.release(&group, *vip);
@@ -390,6 +422,7 @@ impl IpamState {
         }
         if let Some(record) = self.records.get_mut(key) {
             record.owned.retain(|vip| wanted.contains(vip));
+            record.never_reported.retain(|vip| wanted.contains(vip));
             record.held = wanted.into_iter().collect();
         }
         for vip in &added {
@@ -458,6 +491,7 @@ impl ServiceRecord {
             new_ports,
             owned,
             outside_pool: SortedVecSet::default(),
+            never_reported: SortedVecSet::default(),
             request_before_replacement: None,
         }
     }
@@ -482,6 +516,7 @@ impl ServiceRecord {
     fn update(&mut self, service: Service, is_managed: bool) {
         self.was_managed |= is_managed;
         self.in_flight = SortedVecSet::default();
+        self.never_reported.retain(|vip| !service.has_in_status(*vip));
         self.record_new_ports(&service);
         self.keep_request_if_replaced(&service);
         // An address that the user has given up is free for a request, so that two Services can swap theirs.
@@ -502,6 +537,13 @@ impl ServiceRecord {
             }
         }
     }
+}
+
+/// Returns whether a node has written the status of a Service between two of its versions.
+fn is_written_by_node(before: &Service, after: &Service) -> bool {
+    let has_new_condition = before.ready() != after.ready()
+        && after.ready().is_some_and(|ready| !ready.is_from_provider());
+    has_new_condition || (before.ingress.is_empty() && !after.ingress.is_empty())
 }
 
 /// Returns the ports that the announcer has not confirmed. A status without ports tells nothing.
@@ -555,6 +597,8 @@ pub enum Event {
     /// The `data` of the ConfigMap with the address pools; `None`: it does not exist. Before the first event of this
     /// kind no address is assigned from a pool, and no Service is refused because of a missing pool.
     PoolsChanged(Option<BTreeMap<String, String>>),
+    /// While that ConfigMap is missing or empty: another one that its user may have meant.
+    SimilarConfigMapFound(Option<ObjectKey>),
     /// The role does not allow reading that ConfigMap, so Services with a fixed address stop waiting for it.
     PoolsForbidden,
     /// All current addresses of a node or a part of the control plane. An empty set removes them.

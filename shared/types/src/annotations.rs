@@ -117,6 +117,8 @@ pub const METALLB_POOL: &str = "metallb.universe.tf/address-pool";
 pub const METALLB_DISABLED_POOL: &str = "disabled-metallb-do-not-use-any-address-pool";
 /// Node that announces the Service.
 pub const VIP_HOST: &str = "kube-vip.io/vipHost";
+/// The problem in the condition [`crate::ready::READY`], written with it: `kubectl describe` prints no conditions of Services.
+pub const PROBLEM: &str = "kube-vip.io/problem";
 /// On the Lease of the control plane: its addresses, comma-separated, written by the holder.
 pub const CONTROL_PLANE_ADDRESS: &str = "kube-vip.io/address";
 /// On the Lease of a VIP group: the epoch in which its holder owns the group. Never decreases.

@@ -12,6 +12,7 @@ use crate::labels::Labels;
 use crate::lost_nodes::{EndpointDetails, EndpointPort, LostNodeOptions};
 use crate::metal::Location;
 use crate::port_mapping::PortMappingOptions;
+use crate::ready::Ready;
 use crate::status_conditions::{PoolRecord, StatusConditions};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -150,6 +151,9 @@ pub struct ServiceOptions {
     /// Annotations about pools and sharing; boxed because many Services have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allocation: Option<Box<AllocationOptions>>,
+    /// The warning about an annotation whose name is nearly one of ours.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub misspelt_annotation: Option<Box<str>>,
     /// Labels of a load balancer, for the selectors of pools; without the one that the cloud provider adds.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
@@ -289,7 +293,7 @@ pub struct Service {
     /// Time of its creation in Unix seconds: of two that ask for the same, the older one gets it.
     #[serde(default)]
     pub created: i64,
-    /// `status.conditions`; boxed because few Services have any.
+    /// `status.conditions`; boxed because Services of other types have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conditions: Option<Box<StatusConditions>>,
     /// The first of the [`crate::limits`] that it exceeds, as a message. The other fields are incomplete then.
@@ -323,6 +327,12 @@ impl Service {
             Some(conditions) => &conditions.used_by_nodes,
             None => &[],
         }
+    }
+
+    /// Returns its condition `kube-vip.io/Ready`.
+    #[must_use]
+    pub fn ready(&self) -> Option<&Ready> {
+        self.conditions.as_ref()?.ready.as_ref()
     }
 
     /// Returns the pool that its status names.

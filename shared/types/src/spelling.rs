@@ -72,7 +72,7 @@ pub(crate) fn plain(name: &str) -> String {
 
 /// Returns the edit distance of two words (optimal string alignment): the number of letters to insert, delete,
 /// replace or swap with the next one.
-fn edit_distance(one: &str, other: &str) -> usize {
+pub(crate) fn edit_distance(one: &str, other: &str) -> usize {
     let other: Vec<char> = other.chars().collect();
     let mut before_last: Vec<usize> = Vec::new();
     let mut last: Vec<usize> = (0..=other.len()).collect();

@@ -1,8 +1,10 @@
 //! The conditions in the status of a Service. They say who had an address or the group of a DNS name
 //! first, which Nodes have taken its address for their own, and which pool announces it. All nodes
 //! have to agree on that, also after a restart. They are not annotations, because users can edit those.
+//! One more is for users: [`crate::ready`].
 
 use crate::address::Vip;
+use crate::ready::{READY, Ready};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -53,6 +55,12 @@ pub struct StatusConditions {
     /// Its pool, if that says where or how it is announced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<PoolRecord>,
+    /// Whether it is announced; changed by [`Self::set_ready`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready: Option<Ready>,
+    /// `lastTransitionTime` of that condition; `None` for the time of the write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready_since: Option<Box<str>>,
     /// Conditions of other programs, kept because a patch replaces the whole list.
     pub others: Vec<Value>,
 }
@@ -61,11 +69,13 @@ impl StatusConditions {
     /// Reads the list; `None` if it is empty.
     #[must_use]
     pub fn parse(mut others: Vec<Value>) -> Option<Self> {
+        let condition = remove_condition(&mut others, READY);
+        let ready = condition.as_ref().map(Ready::parse);
+        let ready_since = condition
+            .and_then(|condition| Some(condition.get("lastTransitionTime")?.as_str()?.into()));
         let mut take = |kind: &str| {
-            let index = others
-                .iter()
-                .position(|condition| condition.get("type").is_some_and(|name| name == kind))?;
-            Some(others.remove(index).get("message")?.as_str()?.rsplit_once(": ")?.1.to_owned())
+            let condition = remove_condition(&mut others, kind)?;
+            Some(condition.get("message")?.as_str()?.rsplit_once(": ")?.1.to_owned())
         };
         let shared =
             take(SHARED_ADDRESS).unwrap_or_default().split(',').flat_map(str::parse).collect();
@@ -73,8 +83,25 @@ impl StatusConditions {
         let pairs = take(USED_AS_NODE_ADDRESS).unwrap_or_default();
         let used_by_nodes = pairs.split(',').filter_map(parse_node_and_address).collect();
         let pool = take(POOL).and_then(|text| PoolRecord::parse(&text));
-        let conditions = Self { shared, dns_group, used_by_nodes, pool, others };
+        // Nearly every Service has only our conditions, and would keep the memory of the list.
+        others.shrink_to_fit();
+        let conditions =
+            Self { shared, dns_group, used_by_nodes, pool, ready, ready_since, others };
         (conditions != Self::default()).then_some(conditions)
+    }
+
+    /// Replaces the condition `kube-vip.io/Ready`. It keeps its time if only reason or message change.
+    pub fn set_ready(&mut self, ready: Option<Ready>) {
+        if self.ready.as_ref().map(Ready::is_true) != ready.as_ref().map(Ready::is_true) {
+            self.ready_since = None;
+        }
+        self.ready = ready;
+    }
+
+    /// Returns the value of [`crate::annotations::PROBLEM`] that goes with these conditions.
+    #[must_use]
+    pub fn problem_annotation(&self) -> Option<String> {
+        self.ready.as_ref()?.annotation()
     }
 
     /// Returns the list; `now` is in the format of RFC 3339.
@@ -108,9 +135,16 @@ impl StatusConditions {
                 format!("{text}: {}={}", record.pool, list.join(",")),
             )
         });
-        let ours = [shared, dns_group, used_by_nodes, pool].into_iter().flatten();
+        let since = self.ready_since.as_deref().unwrap_or(now);
+        let ready = self.ready.as_ref().map(|ready| ready.to_json(since));
+        let ours = [shared, dns_group, used_by_nodes, pool, ready].into_iter().flatten();
         self.others.iter().cloned().chain(ours).collect()
     }
+}
+
+fn remove_condition(conditions: &mut Vec<Value>, kind: &str) -> Option<Value> {
+    let is_of_kind = |condition: &Value| condition.get("type").is_some_and(|name| name == kind);
+    Some(conditions.remove(conditions.iter().position(is_of_kind)?))
 }
 
 fn parse_node_and_address(pair: &str) -> Option<(String, Vip)> {
@@ -133,6 +167,8 @@ mod tests {
             used_by_nodes: ["n1=192.0.2.1", "n2.example=2001:db8::1"]
                 .map(|pair| parse_node_and_address(pair).unwrap())
                 .into(),
+            ready: Some(Ready::Announced),
+            ready_since: Some("2025-01-01T00:00:00Z".into()),
             others: vec![json!({"type": "Other"})],
         };
         let written = conditions.to_json("2026-01-01T00:00:00Z");
@@ -142,5 +178,16 @@ mod tests {
         );
         assert_eq!(StatusConditions::parse(written.as_array().unwrap().clone()), Some(conditions));
         assert_eq!(StatusConditions::default().to_json(""), json!([]));
+    }
+
+    #[test]
+    fn time_of_ready_changes_only_with_its_status() {
+        let ready = Some(Ready::from_provider("NoPool", "add one"));
+        let mut conditions =
+            StatusConditions { ready, ready_since: Some("then".into()), ..Default::default() };
+        conditions.set_ready(Some(Ready::from_provider("Exhausted", "add addresses")));
+        assert_eq!(conditions.to_json("now")[0]["lastTransitionTime"], "then");
+        conditions.set_ready(Some(Ready::Announced));
+        assert_eq!(conditions.to_json("now")[0]["lastTransitionTime"], "now");
     }
 }

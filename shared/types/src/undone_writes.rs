@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
+/// Reason of the Warning about such an object.
+pub const UNDONE_REASON: &str = "UpdateUndone";
+
 /// Repeats that are sent at once: a user may run `kubectl replace` a few times in a row.
 const IMMEDIATE_REPEATS: u32 = 5;
 /// Time from one write to the next repeat after those.
@@ -94,6 +97,13 @@ impl<K: Ord + Clone> UndoneWrites<K> {
         }
         history.next_report = history.repeats.saturating_add(REPEATS_PER_REPORT);
         true
+    }
+
+    /// Returns whether the writes of an object are undone so often that they have to wait.
+    pub fn is_undone(&self, key: &K, now: Time) -> bool {
+        let history = self.histories.get(key);
+        history
+            .is_some_and(|history| now < history.expires_at && history.repeats >= IMMEDIATE_REPEATS)
     }
 
     /// Records a write that the API server has accepted.

@@ -96,10 +96,7 @@ impl Cluster {
     /// # Errors
     /// As there.
     pub async fn with_setting(name: &str, value: &str) -> Result<Self> {
-        let shipped = manifest("announcer.yaml")?;
-        let (head, tail) = shipped.split_once(" env:\n").context("announcer.yaml has no env")?;
-        let variable = format!("{{name: {name}, value: {value:?}}}");
-        Self::with_announcer(&format!("{head} env:\n        - {variable}\n{tail}")).await
+        Self::with_announcer(&announcer_manifest_with(name, value)?).await
     }
 
     /// The test cluster with the cloud provider alone, for a test that installs announcers itself.
@@ -152,4 +149,15 @@ async fn lock_installation() -> Result<File> {
     let state = std::env::var_os("BED_STATE").context("BED_STATE is not set")?;
     let file = File::create(Path::new(&state).join("install.lock"))?;
     Ok(tokio::task::spawn_blocking(move || file.lock().map(|()| file)).await??)
+}
+
+/// Returns the manifest of the announcers with one more variable in their environment.
+///
+/// # Errors
+/// The shipped manifest cannot be read.
+pub fn announcer_manifest_with(name: &str, value: &str) -> Result<String> {
+    let shipped = manifest("announcer.yaml")?;
+    let (head, tail) = shipped.split_once(" env:\n").context("announcer.yaml has no env")?;
+    let variable = format!("{{name: {name}, value: {value:?}}}");
+    Ok(format!("{head} env:\n        - {variable}\n{tail}"))
 }

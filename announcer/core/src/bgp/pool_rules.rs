@@ -15,6 +15,9 @@ use types::address::Vip;
 use types::bgp::Attributes;
 use types::pools::{NamedPeer, PoolAnnouncement};
 
+/// Reason of the Event for a Service whose pool lacks a peer.
+pub(super) const NO_PEER_REASON: &str = "NoBGPPeer";
+
 /// Peers that get a route.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Recipients {
@@ -141,7 +144,7 @@ pub(crate) fn contribution(
     let mut peers: Vec<&NamedPeer> = state.cluster.pools.peers().collect();
     peers.retain(|peer| recipients.iter().any(|some| some.includes(&peer.name)));
     let is_missing = |name: &&String| peers.iter().all(|peer| peer.name != **name);
-    let warning = |message| ServiceWarning::OfFeature { reason: "NoBGPPeer", message };
+    let warning = |message| ServiceWarning::OfFeature { reason: NO_PEER_REASON, message };
     let name = &pool.name;
     if let Some(missing) = pool.announcement.peers.iter().find(is_missing) {
         contribution.request_warnings.push(warning(format!(

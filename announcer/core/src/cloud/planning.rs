@@ -68,8 +68,10 @@ impl CloudState {
                 format!("cannot assign {vip} to the node that owns it: {}", self.problem(vip)?);
             Some(ServiceWarning::OfFeature { reason: "CloudAssignmentFailed", message })
         });
+        let is_unreachable = is_needed && !eligible.vips.iter().all(is_assigned);
         Contribution {
-            is_unreachable: is_needed && !eligible.vips.iter().all(is_assigned),
+            is_unreachable,
+            obstacle: warning.clone().filter(|_| is_unreachable),
             unusable_vips: eligible.vips().filter(is_refused).collect(),
             local_warnings: warning.into_iter().collect(),
             ..Contribution::default()

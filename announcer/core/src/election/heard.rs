@@ -6,7 +6,7 @@ use crate::model::heard_members::{HeardMembers, HeardNodes};
 use crate::model::hello::GroupId;
 use crate::model::recorded_owners::is_named_by_lease;
 use std::sync::Arc;
-use types::kubernetes::Role;
+use types::kubernetes::{Access, Role};
 use types::state_machine::Time;
 
 /// Number of other live members from which on the loss of one leaves a witness for its successor.
@@ -27,11 +27,14 @@ impl HelloElection {
         let announcers =
             || self.members.live(now).filter(|member| self.is_candidate(member, Role::Services));
         let running = announcers().filter(|member| !member.shutting_down);
+        let confirmed =
+            announcers().filter(|member| member.health.services_access == Access::Confirmed);
         let service_candidates =
             self.members.all().filter_map(|member| member.candidate_groups.services);
         let heard = HeardMembers {
             nodes: announcers().map(|member| member.sender.node.clone()).collect(),
             running_nodes: running.map(|member| member.sender.node.clone()).collect(),
+            confirmed_nodes: confirmed.map(|member| member.sender.node.clone()).collect(),
             interfaces_by_node: HeardNodes::new(),
             has_member_without_egress: (self.members.all())
                 .any(|member| !member.knows_egress && self.is_candidate(member, Role::Services)),

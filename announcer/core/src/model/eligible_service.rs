@@ -150,6 +150,8 @@ pub(crate) struct Contribution {
     pub(crate) annotations: AnnotationChanges,
     /// Clients cannot reach it yet, so the status waits.
     pub(crate) is_unreachable: bool,
+    /// The warning that says why, unless that is only a matter of time.
+    pub(crate) obstacle: Option<ServiceWarning>,
     /// VIPs that cannot be used, and leave the status.
     pub(crate) unusable_vips: Vec<Vip>,
     /// What it asks for and does not get. All nodes know that, and the owner of the default group reports it.
@@ -164,6 +166,7 @@ impl Contribution {
         self.ingress.extend(other.ingress);
         self.annotations.extend(other.annotations);
         self.is_unreachable |= other.is_unreachable;
+        self.obstacle = self.obstacle.or(other.obstacle);
         self.unusable_vips.extend(other.unusable_vips);
         self.request_warnings.extend(other.request_warnings);
         self.local_warnings.extend(other.local_warnings);

@@ -23,6 +23,8 @@ pub struct HeardMembers {
     pub nodes: BTreeSet<NodeName>,
     /// Those of them whose process is not shutting down.
     pub running_nodes: BTreeSet<NodeName>,
+    /// Those of them whose access to the API and to BGP peers is confirmed.
+    pub confirmed_nodes: BTreeSet<NodeName>,
     /// Where `nodes` are heard. [`Self::merge`] sets it, because an election does not know the name of its interface.
     pub interfaces_by_node: HeardNodes,
     /// A member that announces them does not know egress. Also a silent one: its kernel may answer while it restarts.
@@ -54,6 +56,7 @@ impl HeardMembers {
             merged.service_candidates.extend(&heard.service_candidates);
             merged.nodes.extend(heard.nodes.iter().cloned());
             merged.running_nodes.extend(heard.running_nodes.iter().cloned());
+            merged.confirmed_nodes.extend(heard.confirmed_nodes.iter().cloned());
             merged.has_member_without_egress |= heard.has_member_without_egress;
             merged.restarting_owners.extend(heard.restarting_owners.clone());
             merged.address_conflicts += heard.address_conflicts;

@@ -109,6 +109,13 @@ impl HostAddress {
         !self.is_host_prefix() && !self.is_link_local()
     }
 
+    /// Returns its subnet, if it [has one](Self::has_subnet).
+    #[must_use]
+    pub fn subnet(&self) -> Option<ipnet::IpNet> {
+        let subnet = ipnet::IpNet::new(self.ip, self.prefix_len).ok()?;
+        self.has_subnet().then(|| subnet.trunc())
+    }
+
     /// Returns whether the prefix contains this address only, as for all our addresses.
     #[must_use]
     pub const fn is_host_prefix(&self) -> bool {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use types::address::{InvalidVipError, Vip};
 use types::annotations::{IGNORE, LEASE_NAME, LOADBALANCER_IPS, METALLB_POOL, WITHOUT_ENDPOINTS};
 use types::kubernetes::{NodeName, ObjectKey, Service, ServiceKey, TrafficPolicy};
+use types::ready::Problem;
 
 /// Reason why no node announces a Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -169,7 +170,7 @@ pub(crate) fn add_warning(all: &mut Warnings, service: &Service, warning: Servic
     }
 }
 
-/// Problem of a Service, reported once as a Warning Event.
+/// Problem of a Service, reported as a Warning Event.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ServiceWarning {
     /// A problem of a feature.
@@ -218,6 +219,13 @@ impl ServiceWarning {
                 | Self::NotAnnounced(_)
                 | Self::NoCommonNode(_)
         )
+    }
+
+    /// Returns it for the condition `kube-vip.io/Ready`, whose status already says "not announced".
+    pub(crate) fn to_problem(&self) -> Box<Problem> {
+        let message = self.to_string();
+        let message = message.strip_prefix("not announced: ").unwrap_or(&message);
+        Box::new(Problem::new(self.reason(), message))
     }
 
     /// Returns the `reason` of the Event.

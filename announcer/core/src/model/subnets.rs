@@ -100,6 +100,11 @@ impl KnownSubnets {
             .any(|subnet| self.live.contains(&subnet) && self.is_on_any_node(subnet, scope))
     }
 
+    /// Returns whether any node has published a subnet that contains `vip`.
+    pub(crate) fn contains(&self, vip: Vip) -> bool {
+        with_supernets(IpNet::from(vip.ip())).any(|subnet| self.by_subnet.contains_key(&subnet))
+    }
+
     /// Returns whether `vip` is the first or last address of a published IPv4 subnet. A /31 has no such addresses (RFC 3021).
     pub(crate) fn is_network_or_broadcast(&self, vip: Vip) -> bool {
         let ip = vip.ip();

@@ -2,6 +2,7 @@
 
 use crate::bgp::named_peers::{PasswordFiles, Passwords};
 use crate::bgp::peers::DiscoveredPeers;
+use crate::bgp::route_delivery::{KnownSessions, SessionResult};
 use crate::bgp::routes::ServiceRoutes;
 use crate::cloud::planning::CloudState;
 use crate::dhcp::plan::LeaseStatuses;
@@ -24,7 +25,7 @@ use crate::model::config::Config;
 use crate::model::eligible_service::{AnnotationChanges, Contribution, EligibleService};
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::needs::CloudAccess;
-use crate::model::problems::MissingAddress;
+use crate::model::problems::{MissingAddress, ServiceWarning};
 use crate::model::state::State;
 use crate::model::state::cluster::Cluster;
 use crate::model::traffic_rules::{OpenPorts, TrafficRules};
@@ -45,7 +46,7 @@ use crate::{bgp, dhcp, dsr, egress, lost_nodes, pool_networks, port_mapping};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::address::{AddressRequest, AddressSource, InvalidVipError, MacAddress, Vip};
-use types::kubernetes::{Service, ServiceKey};
+use types::kubernetes::{NodeName, Service, ServiceKey};
 use types::state_machine::Time;
 
 /// What a feature has found out: its complete set, unless it names one Service.
@@ -69,6 +70,10 @@ pub enum FeatureEvent {
     BgpPeers(Result<NodePeers, String>),
     /// The password files that BGP peers of the ConfigMap name.
     BgpPasswords(PasswordFiles),
+    /// The BGP sessions that this node should have.
+    BgpSessions(Vec<SessionResult>),
+    /// The other nodes whose hellos confirm their access to the API and to BGP peers.
+    ConfirmedNodes(BTreeSet<NodeName>),
     /// Which owners restart, or which of their groups they do not serve any more.
     RestartCheck(RestartCheckEvent),
     /// Whether a Service of any type exists, and a connection to one of its pods may go to another. Sent only if ingress
@@ -89,6 +94,7 @@ pub(super) struct Features {
     cloud: CloudState,
     bgp_peers: DiscoveredPeers,
     bgp_passwords: Passwords,
+    bgp_sessions: KnownSessions,
     pub(super) restart_check: RestartCheckState,
     pub(super) backends: Backends,
 }
@@ -99,6 +105,7 @@ impl Features {
         let mut features =
             Self { names, dhcp, vlans: ServiceVlans::new(config), ..Self::default() };
         features.backends = Backends::new(config);
+        features.bgp_sessions = KnownSessions::new(config);
         features.apply_tenant_rules(cluster);
         features
     }
@@ -122,6 +129,8 @@ impl Features {
             FeatureEvent::Cloud(state) => self.cloud.apply(state),
             FeatureEvent::BgpPeers(peers) => self.bgp_peers.apply(peers),
             FeatureEvent::BgpPasswords(files) => self.bgp_passwords.apply(files),
+            FeatureEvent::BgpSessions(sessions) => self.bgp_sessions.set_own(sessions),
+            FeatureEvent::ConfirmedNodes(nodes) => self.bgp_sessions.set_confirmed_nodes(nodes),
             FeatureEvent::RestartCheck(event) => self.restart_check.apply(event),
             FeatureEvent::Backend(key, allows_redirects) => {
                 self.backends.update_service(key, allows_redirects, cluster)
@@ -261,6 +270,16 @@ impl Features {
                 config,
             ))
             .and(self.cloud.contribution(eligible))
+    }
+
+    /// Returns why no router has the route of a Service that this node speaks for.
+    pub(super) fn missing_route(
+        &self,
+        eligible: &EligibleService<'_>,
+        state: &State,
+        config: &Config,
+    ) -> Option<ServiceWarning> {
+        self.bgp_sessions.missing_route(eligible, state, config)
     }
 
     /// Returns the DNS names of Services to resolve.

@@ -91,7 +91,11 @@ pub(super) fn updates_of_other_types(
     all.common.cluster.former_load_balancers().filter_map(|service| {
         let mut annotations = all.features.outdated_annotations(service, false, false);
         annotations.extend(service.options.vip_host.as_ref().map(|_| (VIP_HOST, None)));
-        let conditions = changed_conditions(service, Vec::new(), None, None);
+        let mut conditions = changed_conditions(service, Vec::new(), None, None);
+        if service.ready().is_some() {
+            conditions = conditions.or_else(|| service.conditions.as_deref().cloned());
+            conditions.iter_mut().for_each(|conditions| conditions.set_ready(None));
+        }
         let update = StatusUpdate { annotations, conditions, ..StatusUpdate::unchanged(service) };
         (update != StatusUpdate::unchanged(service)).then(|| (service.key.clone(), update))
     })

@@ -11,6 +11,8 @@ use crate::model::traffic_rules::TrafficRules;
 use crate::planner::features::ServiceParts;
 use crate::planner::groups::{ServiceGroups, default_group};
 use crate::planner::node_labels::{self, ServiceLabel};
+use crate::planner::ready_schedule::ReadySchedule;
+use crate::planner::ready_verdicts::Evidence;
 use crate::planner::routes::RoutedVips;
 use crate::planner::state::PlannerState;
 use crate::planner::traffic_rules::traffic_rules;
@@ -31,6 +33,7 @@ pub(super) struct ServicePlan {
     pub(super) labels: BTreeMap<ServiceKey, ServiceLabel>,
     pub(super) routed_vips: RoutedVips,
     pub(super) status_updates: BTreeMap<ServiceKey, StatusUpdate>,
+    pub(super) ready: ReadySchedule,
     pub(super) probes: WantedProbes,
     pub(super) owns_default_group: bool,
     /// Services that this process has written its node to, and that have left its groups since the last plan.
@@ -62,16 +65,24 @@ impl ServicePlan {
             Affected::Some { services, vips } if !services.is_empty() || !vips.is_empty() => {
                 let connected = self.addresses.update(services, &vips, all);
                 let services = connected.services.iter().filter_map(|key| cluster.service(key));
-                self.replace(&connected, services, all, config);
+                let ready_before = self.ready.split_off(&connected.services);
+                self.replace(&connected, services, &ready_before, all, config);
             }
             Affected::Nothing | Affected::Some { .. } => {}
             Affected::Everything => {
+                let ready_before = std::mem::take(&mut self.ready);
                 *self = Self {
                     affected: Affected::Nothing,
                     addresses: AddressIndex::new(all),
                     ..Self::default()
                 };
-                self.replace(&ConnectedServices::default(), cluster.services(), all, config);
+                self.replace(
+                    &ConnectedServices::default(),
+                    cluster.services(),
+                    &ready_before,
+                    all,
+                    config,
+                );
             }
         }
     }
@@ -81,6 +92,7 @@ impl ServicePlan {
         &mut self,
         connected: &ConnectedServices,
         services: impl Iterator<Item = &'a Service>,
+        ready_before: &ReadySchedule,
         all: &'a PlannerState,
         config: &Config,
     ) {
@@ -149,6 +161,14 @@ impl ServicePlan {
                     all,
                     config,
                 );
+                let evidence = Evidence {
+                    owns_default_group,
+                    warnings: &warnings,
+                    updates: &status_updates,
+                    all,
+                    config,
+                };
+                self.ready.extend(evidence.verdicts(&classified), ready_before);
             }
             let refused = classified.not_announced.iter().filter(|(service, reason)| {
                 owns_default_group && service_status::is_refusal(service, reason, config)

@@ -170,6 +170,20 @@ fn vip_host_update_if_owner(
     Some(is_needed.then(|| VipHost { node: config.node.clone(), epoch }))
 }
 
+/// Returns whether this node owns the Service, and has done all that clients need to reach it.
+pub(super) fn is_fully_announced(eligible: &EligibleService<'_>, state: &State) -> bool {
+    let Some((interface, id)) = &eligible.group else { return false };
+    let Some(owned) = state.ownership.owned_group(interface, *id) else { return false };
+    // An interface without IPv6 never gets that address; a warning says so.
+    let is_done = |vip: Vip| {
+        owned.vips.contains(&vip)
+            && (state.ownership.is_announced(interface, vip)
+                || vip.ip().is_ipv6() && !state.network.has_ipv6(interface))
+    };
+    (!eligible.announcement().layer2 || eligible.vips().all(is_done))
+        && !eligible.contribution.is_unreachable
+}
+
 /// Returns the update by the owner: as soon as all addresses are announced, or one turns out to be unusable.
 fn owner_update(
     eligible: &EligibleService<'_>,
@@ -178,15 +192,7 @@ fn owner_update(
 ) -> Option<StatusUpdate> {
     let (interface, id) = eligible.group.as_ref()?;
     let owned = &state.ownership.owned_group(interface, *id)?.vips;
-    // An interface without IPv6 never gets that address; a warning says so.
-    let is_done = |vip: Vip| {
-        owned.contains(&vip)
-            && (state.ownership.is_announced(interface, vip)
-                || vip.ip().is_ipv6() && !state.network.has_ipv6(interface))
-    };
-    if (!eligible.announcement().layer2 || eligible.vips().all(is_done))
-        && !eligible.contribution.is_unreachable
-    {
+    if is_fully_announced(eligible, state) {
         return Some(StatusUpdate { vip_host, ..full_status(eligible) });
     }
     let has_conflict = |vip| state.ownership.has_conflict(vip) && !owned.contains(&vip);
@@ -282,14 +288,6 @@ pub(super) fn changed_conditions(
         || dns_group.as_ref() != service.dns_group()
         || pool.as_ref() != service.pool_record()
         || used_by_nodes != service.used_by_nodes();
-    let others = || {
-        service.conditions.as_ref().map(|conditions| conditions.others.clone()).unwrap_or_default()
-    };
-    is_changed.then(|| StatusConditions {
-        shared,
-        dns_group,
-        used_by_nodes,
-        pool,
-        others: others(),
-    })
+    let known = || service.conditions.as_deref().cloned().unwrap_or_default();
+    is_changed.then(|| StatusConditions { shared, dns_group, used_by_nodes, pool, ..known() })
 }

@@ -3,7 +3,7 @@
 
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
-use crate::model::interface_resolver::InterfaceResolver;
+use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning, Warnings, add_warning};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
@@ -12,8 +12,15 @@ use crate::planner::ownerless;
 use crate::planner::service_eligibility::{ClassifiedServices, eligible_nodes};
 use crate::planner::state::PlannerState;
 use crate::planner::unannounced::ProbeRule;
+use std::collections::BTreeSet;
+use types::address::{Family, Vip};
 use types::annotations::{LOADBALANCER_IPS, SERVICE_INTERFACE};
 use types::kubernetes::Service;
+use types::ready::{NO_ADDRESS_PREFIX, occupied_message};
+use types::text::short_list;
+
+/// Number of the nodes that say so if none has the interface for Services. More would only write the same.
+const MAX_REPORTING_NODES: usize = 10;
 
 /// Returns the warnings that this node has to report.
 pub(super) fn warnings(
@@ -30,15 +37,15 @@ pub(super) fn warnings(
     };
     if owns_default_group {
         for (service, reason) in &classified.not_announced {
-            add(service, &mut not_announced_warning(service, reason, config).into_iter());
+            let Some(warning) = not_announced_warning(service, reason, config) else { continue };
+            add(service, &mut std::iter::once(warning).chain(misspelt_annotation_warning(service)));
         }
         let probe_rule = ProbeRule::new(classified, resolver, planner_state);
         for eligible in classified.announced.iter().chain(&classified.without_endpoints) {
-            let in_use = probe_rule.address_in_use(eligible).map(|vip| {
-                ServiceWarning::NoAddress(format!(
-                    "another host answers for {vip}: use another address"
-                ))
-            });
+            let in_use = probe_rule
+                .address_in_use(eligible)
+                .map(occupied_message)
+                .map(ServiceWarning::NoAddress);
             add(eligible.service, &mut in_use.into_iter());
         }
         for (service, warning) in &classified.without_common_node {
@@ -57,6 +64,18 @@ pub(super) fn warnings(
             let is_needed_here = || matches!(eligible_nodes(service, state), Some(EligibleNodes::Only(nodes)) if nodes.contains_key(&config.node));
             if matches!(reason, NotAnnouncedReason::HostAddress(_)) && is_needed_here() {
                 add(service, &mut not_announced_warning(service, reason, config).into_iter());
+            }
+        }
+    }
+    if let Some(detail) = missing_default_interface(resolver, state, config) {
+        for eligible in classified.announced.iter().chain(&classified.without_endpoints) {
+            if eligible.placement.group.0 == InterfaceChoice::Default
+                && is_left_unexplained(eligible.service, &detail, config)
+            {
+                add(
+                    eligible.service,
+                    &mut std::iter::once(ServiceWarning::NotAnnounced(detail.clone())),
+                );
             }
         }
     }
@@ -79,8 +98,12 @@ pub(super) fn warnings(
         };
         let unknown_node = owns_default_group && state.cluster.is_unknown_node(&config.node);
         let needs_node = matches!(eligible.eligible_nodes, EligibleNodes::Only(_));
+        let is_responsible = if eligible.has_owner() { is_owner } else { owns_default_group };
+        let features = &planner_state.features;
         let warnings = [
             unreachable.map(ServiceWarning::NotAnnounced),
+            is_responsible.then(|| features.missing_route(eligible, state, config)).flatten(),
+            is_owner.then(|| outside_subnets_warning(eligible, planner_state)).flatten(),
             (unknown_node && needs_node).then(|| ServiceWarning::NodeUnknown(config.node.clone())),
         ];
         add(
@@ -95,7 +118,7 @@ pub(super) fn warnings(
 }
 
 /// Returns the warning about a Service that has no address, or may not have it.
-fn not_announced_warning(
+pub(super) fn not_announced_warning(
     service: &Service,
     reason: &NotAnnouncedReason,
     config: &Config,
@@ -110,12 +133,12 @@ fn not_announced_warning(
         Reason::NoAddress if !service.ingress.is_empty() => return None,
         Reason::NoAddress if service.load_balancer_class.is_some() => {
             ServiceWarning::NoAddress(format!(
-                "it has no address: see the Events of kube-vip-cloud-provider, which serves a loadBalancerClass only with \
+                "{NO_ADDRESS_PREFIX}see the Events of kube-vip-cloud-provider, which serves a loadBalancerClass only with \
                  KUBEVIP_ENABLE_LOADBALANCERCLASS, or set the annotation {LOADBALANCER_IPS}"
             ))
         }
         Reason::NoAddress => ServiceWarning::NoAddress(format!(
-            "it has no address: see the Events of kube-vip-cloud-provider, check that it runs, or set the annotation \
+            "{NO_ADDRESS_PREFIX}see the Events of kube-vip-cloud-provider, check that it runs, or set the annotation \
              {LOADBALANCER_IPS}"
         )),
         Reason::AddressMissing(missing) => missing.warning.clone(),
@@ -131,8 +154,9 @@ fn not_announced_warning(
 }
 
 /// Returns what a Service asks for and does not get, although it has an address.
-fn ignored_request_warnings(eligible: &EligibleService<'_>) -> Vec<ServiceWarning> {
+pub(super) fn ignored_request_warnings(eligible: &EligibleService<'_>) -> Vec<ServiceWarning> {
     let warnings = [
+        misspelt_annotation_warning(eligible.service),
         requested_lease(eligible.service).err().map(ServiceWarning::LeaseNameIgnored),
         eligible.placement.ignored.clone().map(ServiceWarning::AddressShared),
         ignored_interface_warning(eligible),
@@ -142,6 +166,87 @@ fn ignored_request_warnings(eligible: &EligibleService<'_>) -> Vec<ServiceWarnin
         .flatten()
         .chain(eligible.contribution.request_warnings.iter().cloned())
         .collect()
+}
+
+fn misspelt_annotation_warning(service: &Service) -> Option<ServiceWarning> {
+    let message = service.options.misspelt_annotation.as_deref()?.to_owned();
+    Some(ServiceWarning::OfFeature { reason: "UnknownAnnotation", message })
+}
+
+/// Returns the warning for a layer 2 address that clients do not look for on the segment. It is for the owner: other nodes may
+/// lack the interface.
+pub(super) fn outside_subnets_warning(
+    eligible: &EligibleService<'_>,
+    all: &PlannerState,
+) -> Option<ServiceWarning> {
+    let (announcement, state) = (eligible.announcement(), &all.common);
+    if !announcement.prefers_own_subnet() || announcement.has_routes() {
+        return None;
+    }
+    let (interface, _) = eligible.group.as_ref()?;
+    let own = || state.network.other_addresses().iter().chain(state.network.missing_addresses());
+    // A node without any address knows nothing about the network.
+    own().next()?;
+    let may_be_inside = |vip: Vip| {
+        let mut of_family = own().filter(|address| Family::of(address.ip) == vip.family());
+        of_family.any(|address| match address.subnet() {
+            Some(subnet) => subnet.contains(&vip.ip()),
+            // As from DHCPv6, which does not tell the subnet.
+            None => {
+                address.is_host_prefix() && address.interface == *interface && !address.may_be_vip()
+            }
+        })
+    };
+    let vip = eligible.vips().find(|vip| {
+        !may_be_inside(*vip)
+            && !state.cluster.subnets.contains(*vip)
+            && !all.features.is_leased(&eligible.service.key, *vip)
+    })?;
+    let subnets = own()
+        .filter(|address| address.interface == *interface)
+        .filter_map(|address| address.subnet());
+    let subnets: BTreeSet<_> =
+        subnets.filter(|subnet| Family::of(subnet.addr()) == vip.family()).collect();
+    let known = if subnets.is_empty() {
+        format!("they have no {} subnet on that interface", vip.family())
+    } else {
+        format!("they are in {}", short_list(&subnets))
+    };
+    let message = format!(
+        "{vip} is in no subnet of the nodes ({known}), so clients send its traffic to their router: correct the pool and \
+         create the Service again, request an address of the nodes' subnet, or give the pool a gateway"
+    );
+    Some(ServiceWarning::OfFeature { reason: "OutsideSubnets", message })
+}
+
+/// Returns what this node says if it lacks the interface for Services. No node owns the default group if all do.
+fn missing_default_interface(
+    resolver: &InterfaceResolver<'_>,
+    state: &State,
+    config: &Config,
+) -> Option<String> {
+    let error = resolver.interface(&InterfaceChoice::Default).err()?;
+    let mut first_nodes = state.cluster.nodes().take(MAX_REPORTING_NODES);
+    if !first_nodes.any(|node| node.name == config.node) {
+        return None;
+    }
+    // Without the name of the node, so that all with the same problem agree.
+    Some(format!("no node announces it, and at least one reports: {error}"))
+}
+
+/// Returns whether no node has announced `service`, or has given another reason than `detail`.
+fn is_left_unexplained(service: &Service, detail: &str, config: &Config) -> bool {
+    match service.ready() {
+        None => {
+            service.ingress.is_empty()
+                && service.options.vip_host.as_ref().is_none_or(|host| *host == config.node.0)
+        }
+        Some(ready) => {
+            ready.is_from_provider()
+                || ready.only_lacks_address()
+                || ready.problem().is_some_and(|problem| problem.message == detail)
+        }
+    }
 }
 
 fn ignored_interface_warning(eligible: &EligibleService<'_>) -> Option<ServiceWarning> {

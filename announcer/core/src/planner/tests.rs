@@ -7,6 +7,7 @@ mod isolation;
 mod memory;
 mod needs;
 mod pool_edits;
+mod ready;
 mod restart_checks;
 mod service_report;
 

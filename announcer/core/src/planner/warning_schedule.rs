@@ -1,4 +1,5 @@
-//! Decides when a warning about a Service is reported: once, and only after ten seconds if it is usual for a moment.
+//! Decides when a warning about a Service is reported: when it begins, but only after ten seconds if it is usual for a moment,
+//! and again on request.
 
 use crate::model::problems::{ServiceWarning, ServiceWarnings, Warnings};
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,6 +47,16 @@ impl WarningSchedule {
             let due_at = if warning.is_delayed() { now + WARNING_DELAY } else { now };
             self.due_at.insert((service.clone(), warning.clone()), due_at);
             self.queue.insert((due_at, service.clone(), warning.clone()));
+        }
+    }
+
+    /// Makes all warnings due again at `now`. Those that have not been reported yet keep their time.
+    pub fn repeat_all(&mut self, now: Time) {
+        for (service, of_service) in self.current.iter() {
+            for warning in &of_service.warnings {
+                let due_at = *self.due_at.entry((service.clone(), warning.clone())).or_insert(now);
+                self.queue.insert((due_at, service.clone(), warning.clone()));
+            }
         }
     }
 
@@ -120,6 +131,16 @@ mod tests {
         assert_eq!(reported(schedule, 10, "1", &all[1..]), [WAITING]);
         assert_eq!(reported(schedule, 99, "1", &all), [ignored("a")]);
         assert_eq!(schedule.next_due(), None);
+    }
+
+    #[test]
+    fn repeat_has_the_warnings_that_are_still_true_and_hurries_no_new_one() {
+        let schedule = &mut WarningSchedule::default();
+        assert_eq!(reported(schedule, 0, "1", &[ignored("a"), ignored("b")]).len(), 2);
+        assert_eq!(reported(schedule, 1_799, "1", &[ignored("b"), WAITING]), []);
+        schedule.repeat_all(Time::at(Duration::from_secs(1_800)));
+        assert_eq!(reported(schedule, 1_800, "1", &[ignored("b"), WAITING]), [ignored("b")]);
+        assert_eq!(reported(schedule, 1_809, "1", &[ignored("b"), WAITING]), [WAITING]);
     }
 
     #[test]

@@ -46,7 +46,7 @@ fn refusal_names_the_config_map() {
     ];
     events.into_iter().for_each(|event| ipam.apply(event));
     let message = ipam.plan().refusals[&key].to_string();
-    let end = "to the ConfigMap kube-system/kube-vip-cloud-provider";
+    let end = "to the ConfigMap kube-system/kube-vip-cloud-provider. That ConfigMap does not exist: create it in that namespace";
     assert!(message.ends_with(end), "{message}");
 }
 

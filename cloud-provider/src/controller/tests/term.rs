@@ -1,5 +1,6 @@
 mod config_map;
 mod fixture;
+mod ready;
 
 use crate::config;
 use crate::controller::tests::term::fixture::{TermFixture, service, service_with_address};
@@ -229,9 +230,16 @@ async fn event_batch_is_limited_to_queue_capacity() {
         ready_tx,
     };
     let (_, leadership_rx) = watch::channel(Leadership::permanent());
-    let writer = ServiceWriter::new(client, context.clock, leadership_rx);
+    let (events_tx, _) = mpsc::channel(1);
     let config = config::read(&[], &[], "me").unwrap();
-    let mut term = Term::new(&context, &config, Leadership::permanent(), writer, None);
+    let mut term = Term::new(
+        &context,
+        &config,
+        Leadership::permanent(),
+        &leadership_rx,
+        None,
+        events_tx.downgrade(),
+    );
     let (events_tx, mut events_rx) = mpsc::channel(3 * EVENT_QUEUE_LEN);
     for _ in 0..2 * EVENT_QUEUE_LEN {
         events_tx.try_send(Event::ServiceDeleted(ServiceKey::new("shop", "web"))).unwrap();

@@ -27,6 +27,13 @@ rules:
 - apiGroups: [""]
   resources: [services]
   verbs: [list, watch, patch]
+- apiGroups: [""]   # the condition kube-vip.io/Ready
+  resources: [services/status]
+  verbs: [patch]
+- apiGroups: [""]   # to name a ConfigMap with pools that is in the wrong place
+  resources: [configmaps]
+  resourceNames: {{ list $settings.variables.KUBEVIP_CONFIG_MAP "kubevip" "kube-vip" | uniq | toJson }}
+  verbs: [list]
 - apiGroups: [""]   # their addresses are not given to Services
   resources: [nodes]
   verbs: [list, watch]
@@ -90,6 +97,10 @@ rules:
   resources: [leases]
   resourceNames: {{ toJson . }}
   verbs: [list, watch]
+- apiGroups: [coordination.k8s.io]   # whether any announcer runs
+  resources: [leases]
+  resourceNames: [plndr-svcs-lock]
+  verbs: [list]
 {{- end }}
 {{- if eq . "default" }}
 - apiGroups: [discovery.k8s.io]   # the API servers' own addresses

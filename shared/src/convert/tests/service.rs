@@ -146,6 +146,7 @@ fn announcer_annotations_are_kept() {
         "metal.equinix.com/eip-facility": "da11", "metal.equinix.com/eip-metro": "fr", "kube-vip.io/dsr": " True",
     });
     let expected = ServiceOptions {
+        misspelt_annotation: None,
         applied: Default::default(),
         by_provider: Default::default(),
         allocation_record: None,

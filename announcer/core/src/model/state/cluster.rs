@@ -64,6 +64,8 @@ pub enum ClusterEvent {
     HeardNodesChanged(HeardNodes),
     /// Whether one of them is of a version without egress, which would announce such a Service in another group.
     NodeWithoutEgressHeard(bool),
+    /// Complete set of the Services on which another program keeps undoing the writes of this node.
+    UndoneServicesChanged(BTreeSet<ServiceKey>),
     /// Complete set of the nodes whose pods may be gone: they are silent, have just come back, or their kube-vip has stopped.
     SuspectNodesChanged(BTreeSet<NodeName>),
     /// The ConfigMap with the pools is being read. Sent before [`Self::ServicesSynced`], so that plans wait for the answer.
@@ -90,6 +92,7 @@ impl ClusterEvent {
             || !service.shared_addresses().is_empty()
             || !service.used_by_nodes().is_empty()
             || service.pool_record().is_some()
+            || service.ready().is_some()
             || service.dns_group().is_some();
         match service.kind {
             ServiceType::LoadBalancer => Self::ServiceUpdated(service),
@@ -135,6 +138,8 @@ pub struct Cluster {
     /// Those, and Nodes whose hellos have arrived earlier. A node whose process restarts is silent, and goes on serving.
     once_heard_nodes: HeardNodes,
     suspect_nodes: BTreeSet<NodeName>,
+    /// [`ClusterEvent::UndoneServicesChanged`].
+    pub undone_services: BTreeSet<ServiceKey>,
     /// [`ClusterEvent::NodeWithoutEgressHeard`].
     pub(crate) has_node_without_egress: bool,
     pub(crate) addresses: ClusterAddresses,
@@ -176,6 +181,7 @@ impl Default for Cluster {
             heard_nodes: HeardNodes::new(),
             once_heard_nodes: HeardNodes::new(),
             suspect_nodes: BTreeSet::new(),
+            undone_services: BTreeSet::new(),
             has_node_without_egress: false,
             addresses: ClusterAddresses::default(),
             tenant_rules: TenantRules::Off,
@@ -288,6 +294,11 @@ impl Cluster {
                 let affected = self.services.values().filter(|service| service.wants_egress());
                 Affected::by_replacing(&mut self.has_node_without_egress, is_heard, |_, _| {
                     Affected::services(affected.map(|service| service.key.clone()))
+                })
+            }
+            ClusterEvent::UndoneServicesChanged(services) => {
+                Affected::by_replacing(&mut self.undone_services, services, |known, new| {
+                    Affected::services(known.symmetric_difference(new).cloned())
                 })
             }
             ClusterEvent::SuspectNodesChanged(nodes) => self.set_suspect_nodes(nodes),
@@ -500,9 +511,12 @@ impl Cluster {
             let (version, ingress) = (service.version.clone(), service.ingress.clone());
             let mut reported = Service { version, ingress, ..known.clone() };
             reported.options.vip_host.clone_from(&service.options.vip_host);
-            // The record of the pool is written with the addresses.
+            // The record of the pool and the condition for users are written with the addresses.
             let mut conditions = reported.conditions.take().unwrap_or_default();
             conditions.pool = service.pool_record().cloned();
+            conditions.ready = service.ready().cloned();
+            conditions.ready_since =
+                service.conditions.as_ref().and_then(|new| new.ready_since.clone());
             if *conditions != StatusConditions::default() {
                 reported.conditions = Some(conditions);
             }

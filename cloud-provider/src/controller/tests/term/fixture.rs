@@ -21,6 +21,10 @@ pub(super) struct TermFixture {
     pub(super) term: AbortOnDrop<()>,
     /// The messages of the Events for accepted versions of the ConfigMap, which are answered here.
     pub(super) accepted_versions: Vec<String>,
+    /// The patches of a status, which are answered here.
+    pub(super) status_patches: Vec<Value>,
+    /// The role does not allow them.
+    pub(super) forbids_status: bool,
     server: MockApiServer,
     registry: Registry,
     services: Vec<Value>,
@@ -67,6 +71,8 @@ impl TermFixture {
             ready_rx,
             term,
             accepted_versions: Vec::new(),
+            status_patches: Vec::new(),
+            forbids_status: false,
             server,
             registry,
             services,
@@ -110,7 +116,21 @@ impl TermFixture {
 
     /// Answers the requests that every term makes, and returns any other.
     fn answer_routine(&mut self, request: MockRequest) -> Option<MockRequest> {
-        if request.method == "GET" {
+        let is_status = request.uri.ends_with("/status");
+        if is_status {
+            self.status_patches.push(request.body.clone());
+        }
+        if self.forbids_status
+            && (is_status || request.method == "GET" && request.uri.contains("/services/"))
+        {
+            let message = "User \"provider\" cannot patch resource \"services/status\"";
+            request.respond(
+                403,
+                &json!({"kind": "Status", "status": "Failure", "code": 403, "message": message}),
+            );
+        } else if is_status {
+            request.accept();
+        } else if request.method == "GET" {
             self.answer_get(request);
         } else if request.body["reason"] == ACCEPTED_REASON {
             let message = request.body["message"].as_str().unwrap_or_default();

@@ -133,7 +133,10 @@ pub(crate) fn subject(event: &Event) -> Subject {
             FeatureEvent::PoolNetworks(_) => Subject::PoolNetworks,
             FeatureEvent::Backend(key, _) => Subject::Service(key.clone()),
             FeatureEvent::RestartCheck(_) => Subject::RestartChecks,
-            FeatureEvent::BgpPeers(_) | FeatureEvent::BgpPasswords(_) => Subject::Peers,
+            FeatureEvent::BgpPeers(_)
+            | FeatureEvent::BgpPasswords(_)
+            | FeatureEvent::BgpSessions(_)
+            | FeatureEvent::ConfirmedNodes(_) => Subject::Peers,
         },
         Event::ControlPlaneAddressesResolved(_) => Subject::ControlPlane,
         Event::ControlPlaneConfigured(_) => Subject::ControlPlaneConfig,
@@ -174,6 +177,7 @@ fn cluster_subject(event: &ClusterEvent) -> Option<Subject> {
         | ClusterEvent::NodesForbidden
         | ClusterEvent::NodeLabelsOmitted(_)
         | ClusterEvent::SubnetsAwaited
+        | ClusterEvent::UndoneServicesChanged(_)
         | ClusterEvent::SubnetsChanged(_)
         | ClusterEvent::PeersConfigured(_) => return None,
     })
@@ -455,6 +459,7 @@ fn service_options() -> impl Strategy<Value = ServiceOptions> {
                 egress,
                 dsr: DsrOptions { request, ..DsrOptions::default() },
                 lost_nodes: None,
+                misspelt_annotation: None,
                 port_mapping: forward.then(|| {
                     Box::new(PortMappingOptions { requested: true, ..Default::default() })
                 }),

@@ -1,0 +1,196 @@
+//! What this node has to say in the condition `kube-vip.io/Ready` of each Service. It follows the warnings: the owner of a Service
+//! speaks for it, and the owner of the default group for Services without an owner. While a move is under way nobody does.
+
+use crate::model::config::Config;
+use crate::model::eligible_service::EligibleService;
+use crate::model::problems::{NotAnnouncedReason, ServiceWarning, Warnings};
+use crate::model::state::State;
+use crate::planner::StatusUpdate;
+use crate::planner::ownerless::has_stopped;
+use crate::planner::service_eligibility::ClassifiedServices;
+use crate::planner::service_status::is_fully_announced;
+use crate::planner::service_warnings::{
+    ignored_request_warnings, not_announced_warning, outside_subnets_warning,
+};
+use crate::planner::state::PlannerState;
+use std::collections::BTreeMap;
+use types::kubernetes::{NodeName, Service, ServiceKey};
+use types::ready::{Problem, Ready, occupied_message};
+use types::undone_writes::UNDONE_REASON;
+
+/// The condition that a Service should have.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Verdict {
+    /// `None`: it should have none.
+    pub(super) ready: Option<Ready>,
+    pub(super) urgency: Urgency,
+}
+
+/// When a verdict is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Urgency {
+    Immediate,
+    /// It is certain but usual for a moment: it gets no write of its own unless it lasts.
+    WithNextWrite,
+    /// Another node may know better in a moment.
+    IfItLasts,
+}
+
+impl Verdict {
+    const fn immediate(ready: Ready) -> Self {
+        Self { ready: Some(ready), urgency: Urgency::Immediate }
+    }
+
+    fn not_announced(warning: &ServiceWarning) -> Self {
+        let urgency = match warning {
+            ServiceWarning::NoEndpoints(_) => Urgency::WithNextWrite,
+            _ if warning.is_delayed() => Urgency::IfItLasts,
+            _ => Urgency::Immediate,
+        };
+        Self { ready: Some(Ready::NotAnnounced(warning.to_problem())), urgency }
+    }
+}
+
+/// What the verdicts of this node follow from.
+pub(super) struct Evidence<'a> {
+    pub(super) owns_default_group: bool,
+    /// The warnings that this node reports.
+    pub(super) warnings: &'a Warnings,
+    /// The writes that it makes anyway.
+    pub(super) updates: &'a BTreeMap<ServiceKey, StatusUpdate>,
+    pub(super) all: &'a PlannerState,
+    pub(super) config: &'a Config,
+}
+
+impl Evidence<'_> {
+    /// Returns the verdicts on those of the `classified` Services that this node speaks for.
+    pub(super) fn verdicts<'s>(
+        &self,
+        classified: &ClassifiedServices<'s>,
+    ) -> Vec<(&'s Service, Verdict)> {
+        let mut verdicts = Vec::new();
+        let mut add = |service, verdict: Option<Verdict>| {
+            verdicts.extend(verdict.map(|verdict| (service, verdict)));
+        };
+        for eligible in &classified.announced {
+            add(eligible.service, self.on_announced(eligible));
+        }
+        for eligible in &classified.without_endpoints {
+            add(eligible.service, self.without_endpoints(eligible.service));
+        }
+        if self.owns_default_group {
+            for (service, reason) in &classified.not_announced {
+                add(service, self.on_not_announced(service, reason));
+            }
+        }
+        verdicts
+    }
+
+    fn on_announced(&self, eligible: &EligibleService<'_>) -> Option<Verdict> {
+        let state = &self.all.common;
+        let owned = eligible
+            .group
+            .as_ref()
+            .and_then(|(interface, id)| state.ownership.owned_group(interface, *id));
+        if let Some(owned) = owned
+            && let Some(vip) = eligible
+                .vips()
+                .find(|vip| state.ownership.has_conflict(*vip) && !owned.vips.contains(vip))
+        {
+            let message = format!("{}, or remove it from that host", occupied_message(vip));
+            let problem = Problem::new("AddressConflict", &message);
+            return Some(Verdict::immediate(Ready::NotAnnounced(Box::new(problem))));
+        }
+        if let Some(warning) = self.reported_obstacle(eligible.service) {
+            return Some(Verdict::not_announced(warning));
+        }
+        let is_responsible =
+            if eligible.has_owner() { owned.is_some() } else { self.owns_default_group };
+        if !is_responsible {
+            return None;
+        }
+        if let Some(warning) = self.all.features.missing_route(eligible, state, self.config) {
+            return Some(Verdict {
+                urgency: Urgency::IfItLasts,
+                ..Verdict::not_announced(&warning)
+            });
+        }
+        if let Some(warning) = &eligible.contribution.obstacle {
+            return Some(Verdict {
+                urgency: Urgency::IfItLasts,
+                ..Verdict::not_announced(warning)
+            });
+        }
+        if eligible.has_owner() && !is_fully_announced(eligible, state) {
+            return None;
+        }
+        let warning = undone_warning(eligible.service, state)
+            .or_else(|| outside_subnets_warning(eligible, self.all))
+            .or_else(|| ignored_request_warnings(eligible).into_iter().next());
+        Some(Verdict::immediate(match warning {
+            Some(warning) => Ready::WithWarning(warning.to_problem()),
+            None if eligible.announcement().is_announced() => Ready::Announced,
+            None => Ready::Allocated,
+        }))
+    }
+
+    fn without_endpoints(&self, service: &Service) -> Option<Verdict> {
+        if let Some(warning) = self.reported_obstacle(service) {
+            return Some(Verdict::not_announced(warning));
+        }
+        // The last owner says so when it removes its name.
+        if self.owns_default_group || self.updates.contains_key(&service.key) {
+            return Some(Verdict::not_announced(&ServiceWarning::NoEndpoints(
+                service.traffic_policy,
+            )));
+        }
+        None
+    }
+
+    fn on_not_announced(&self, service: &Service, reason: &NotAnnouncedReason) -> Option<Verdict> {
+        use NotAnnouncedReason as Reason;
+        match reason {
+            // Another installation of kube-vip may serve that class.
+            Reason::ForeignClass | Reason::Deleting => return None,
+            // Only this node may have that problem.
+            Reason::HostAddress(_) | Reason::PoolUnknown(_) | Reason::PoolsUnreadable(_)
+                if names_other_running_node(service, &self.all.common, self.config) =>
+            {
+                return None;
+            }
+            _ => {}
+        }
+        let is_from_provider = service.ready().is_some_and(Ready::is_from_provider);
+        let Some(warning) = not_announced_warning(service, reason, self.config) else {
+            if is_from_provider {
+                return None;
+            }
+            return Some(Verdict { ready: None, urgency: Urgency::IfItLasts });
+        };
+        if *reason == Reason::NoAddress && is_from_provider {
+            return None;
+        }
+        Some(Verdict::not_announced(&warning))
+    }
+
+    /// Returns the warning of this node that a Service with addresses is not reached.
+    fn reported_obstacle(&self, service: &Service) -> Option<&ServiceWarning> {
+        self.warnings.get(&service.key)?.warnings.iter().find(|warning| {
+            matches!(warning, ServiceWarning::NoAddress(_) | ServiceWarning::NotAnnounced(_))
+        })
+    }
+}
+
+/// Its Event comes from the queue of patches, and also names the other program.
+fn undone_warning(service: &Service, state: &State) -> Option<ServiceWarning> {
+    let message = "another program keeps undoing what kube-vip writes on it, such as a second load balancer: remove that one, \
+                   or give each its own loadBalancerClass; \"kubectl get --show-managed-fields\" names it";
+    let warning =
+        || ServiceWarning::OfFeature { reason: UNDONE_REASON, message: message.to_owned() };
+    state.cluster.undone_services.contains(&service.key).then(warning)
+}
+
+fn names_other_running_node(service: &Service, state: &State, config: &Config) -> bool {
+    let named = service.options.vip_host.clone().map(NodeName);
+    named.is_some_and(|node| node != config.node && !has_stopped(&node, state))
+}

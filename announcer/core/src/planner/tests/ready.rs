@@ -1,0 +1,270 @@
+//! The condition `kube-vip.io/Ready`: who writes it, when, and that it costs a healthy Service no write.
+
+use super::bgp::config_for_all_nodes;
+use super::*;
+use crate::bgp::route_delivery::SessionResult;
+use crate::model::interface::{AddressOwner, HostAddress};
+use crate::model::state::ownership::OwnershipEvent;
+use crate::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
+use crate::planner::features::FeatureEvent;
+use types::kubernetes::{Node, NodeHealth};
+use types::ready::{Problem, Ready};
+
+const VIP: &str = "192.0.2.1";
+
+/// The node n1 in 192.0.2.0/24, and an API server with one Service.
+struct Fixture {
+    planner: Planner,
+    web: Service,
+    seconds: u64,
+    writes: usize,
+}
+
+impl Fixture {
+    fn new(config: Config, web: Service) -> Self {
+        let address = HostAddress {
+            interface: eth0(),
+            ip: "192.0.2.11".parse().unwrap(),
+            prefix_len: 24,
+            owner: AddressOwner::OtherProgram,
+            is_temporary: false,
+        };
+        let mut fixture = Self { planner: Planner::new(config), web, seconds: 0, writes: 0 };
+        fixture.input(start());
+        fixture.input([Event::Network(NetworkEvent::AddressUpdated(address))]);
+        fixture.edit(|_| {});
+        fixture
+    }
+
+    /// This node owns the default group, and announces the Service.
+    fn announced(web: Service) -> Self {
+        let mut fixture = Self::new(config(), web);
+        let vip = fixture.web.loadbalancer_ips.clone().unwrap();
+        fixture.input([endpoint(&fixture.web.clone()), owned(1, &[&vip]), installed(&vip)]);
+        fixture.run(1);
+        fixture
+    }
+
+    fn now(&self) -> Time {
+        Time::at(Duration::from_secs(self.seconds))
+    }
+
+    fn input(&mut self, events: impl IntoIterator<Item = Event>) {
+        for event in events {
+            self.planner.handle_input(self.now(), event);
+        }
+    }
+
+    fn edit(&mut self, edit: impl FnOnce(&mut Service)) {
+        edit(&mut self.web);
+        self.input([Event::Cluster(ClusterEvent::for_service(self.web.clone()))]);
+    }
+
+    fn set_ready(&mut self, ready: Ready) {
+        self.edit(|web| web.conditions.get_or_insert_default().set_ready(Some(ready)));
+    }
+
+    /// Lets time pass, and makes the planned writes. Returns how many there were.
+    fn run(&mut self, seconds: u64) -> usize {
+        let before = self.writes;
+        for _ in 0..seconds {
+            for plan in self.planner.handle_timeout(self.now()) {
+                let Some(update) = plan.status_updates.get(&self.web.key) else { continue };
+                self.writes += 1;
+                self.edit(|web| apply_update(web, update));
+            }
+            self.seconds += 1;
+        }
+        self.writes - before
+    }
+
+    /// Returns status and reason of the condition.
+    fn condition(&self) -> Option<(bool, &str)> {
+        let ready = self.web.ready()?;
+        Some((ready.is_true(), ready.problem().map_or("", |problem| &problem.reason)))
+    }
+
+    fn message(&self) -> &str {
+        &self.web.ready().unwrap().problem().unwrap().message
+    }
+}
+
+fn eth0() -> InterfaceName {
+    InterfaceName("eth0".to_owned())
+}
+
+/// This node owns the default group, of which it has probed `vips`.
+fn owned(epoch: u64, vips: &[&str]) -> Event {
+    let owned = OwnedGroup {
+        name: GroupName("lease:kube-system/plndr-svcs-lock".to_owned()),
+        epoch: Epoch(epoch),
+        since: Time::START,
+        owner_lost_at: None,
+        reason: TakeoverReason::Unowned,
+        vips: vips.iter().map(|vip| vip.parse().unwrap()).collect(),
+        announce_generation: 0,
+    };
+    let groups = BTreeMap::from([(GroupId::from(&owned.name), owned)]);
+    let ownership = Ownership { groups, settled: true, ..Ownership::default() };
+    Event::Ownership(OwnershipEvent::OwnershipChanged([(eth0(), ownership)].into()))
+}
+
+fn installed(vip: &str) -> Event {
+    Event::Ownership(OwnershipEvent::AnnouncedVipsChanged([(eth0(), vip.parse().unwrap())].into()))
+}
+
+fn no_endpoints() -> Event {
+    Event::Cluster(ClusterEvent::EndpointSliceDeleted(ObjectKey::new("shop", "web-1")))
+}
+
+fn session(failure: Option<&str>) -> Event {
+    let failure = failure.map(str::to_owned);
+    let result = SessionResult { key_name: None, is_established: failure.is_none(), failure };
+    Event::Feature(FeatureEvent::BgpSessions(vec![result]))
+}
+
+#[test]
+fn healthy_service_gets_it_with_its_address_and_a_failover_leaves_it_alone() {
+    let mut fixture = Fixture::announced(service("web", VIP));
+    fixture.run(60);
+    assert_eq!((fixture.writes, fixture.condition()), (1, Some((true, ""))));
+
+    fixture.edit(|web| web.options.vip_host = Some("n2".to_owned()));
+    fixture.input([owned(3, &[VIP])]);
+    let plan = fixture.planner.handle_timeout(fixture.now()).pop().unwrap();
+    let update = &plan.status_updates[&fixture.web.key];
+    assert!(update.vip_host.is_some() && update.conditions.is_none(), "{update:?}");
+}
+
+#[test]
+fn upgrade_costs_one_write() {
+    let mut fixture = Fixture::announced(service("web", VIP));
+    fixture.edit(|web| web.conditions = None);
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, ""))));
+}
+
+#[test]
+fn it_is_not_true_before_the_address_is_announced() {
+    let mut fixture = Fixture::new(config(), service("web", VIP));
+    fixture.input([endpoint(&fixture.web.clone()), owned(1, &[])]);
+    assert_eq!(fixture.run(60), 0);
+
+    let vip = VIP.parse().unwrap();
+    fixture.input([Event::Ownership(OwnershipEvent::AddressConflictConfirmed(vip))]);
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((false, "AddressConflict"))));
+    assert_eq!(fixture.web.ready().unwrap().occupied_address(), Some(vip));
+}
+
+#[test]
+fn loss_and_return_of_the_pods_travel_with_the_name_of_the_node() {
+    let mut fixture = Fixture::announced(service("web", VIP));
+    fixture.input([no_endpoints()]);
+    assert_eq!((fixture.run(1), fixture.condition()), (1, Some((false, "NoEndpoints"))));
+    assert_eq!(fixture.run(60), 0);
+    fixture.input([endpoint(&fixture.web.clone()), owned(2, &[VIP])]);
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, ""))));
+}
+
+#[test]
+fn missing_address_is_reported_after_ten_seconds_unless_the_provider_has_a_reason() {
+    let waiting = Service { loadbalancer_ips: None, ..service("web", "") };
+    let mut fixture = Fixture::new(config(), waiting);
+    fixture.input([owned(1, &[])]);
+    assert_eq!(fixture.run(10), 0);
+    assert_eq!((fixture.run(1), fixture.condition()), (1, Some((false, "NoAddress"))));
+    assert!(fixture.web.ready().unwrap().only_lacks_address());
+
+    fixture.set_ready(Ready::from_provider("Exhausted", "full"));
+    assert_eq!(fixture.run(3_600), 0);
+    fixture.edit(|web| web.loadbalancer_ips = Some("192.0.2.300".to_owned()));
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((false, "AddressInvalid"))));
+}
+
+#[test]
+fn problem_that_another_node_disputes_is_repeated_only_after_ten_minutes() {
+    let mut fixture = Fixture::new(config(), service("web", "192.0.2.300"));
+    fixture.input([owned(1, &[])]);
+    assert_eq!(fixture.run(5), 1);
+    fixture.set_ready(Ready::NotAnnounced(Box::new(Problem::new("Other", "view"))));
+    assert_eq!((fixture.run(590), fixture.run(20)), (0, 1));
+
+    fixture.edit(|web| web.conditions = None);
+    assert_eq!(fixture.run(2), 1, "to remove it is no dispute");
+}
+
+#[test]
+fn warnings_about_an_announced_service_leave_it_true() {
+    let outside = Fixture::announced(service("web", "198.51.100.1"));
+    assert_eq!((outside.writes, outside.condition()), (1, Some((true, "OutsideSubnets"))));
+    assert!(outside.message().contains("they are in 192.0.2.0/24"), "{}", outside.message());
+
+    let mut fixture = Fixture::announced(service("web", VIP));
+    fixture.edit(|web| web.options.misspelt_annotation = Some("did you mean".into()));
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, "UnknownAnnotation"))));
+    fixture.edit(|web| web.options.misspelt_annotation = None);
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, ""))));
+
+    let undone = ClusterEvent::UndoneServicesChanged([fixture.web.key.clone()].into());
+    fixture.input([Event::Cluster(undone)]);
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, "UpdateUndone"))));
+}
+
+#[test]
+fn it_is_removed_from_a_service_that_is_no_longer_served_but_not_from_another_class() {
+    let after = |edit: fn(&mut Service)| {
+        let mut fixture = Fixture::announced(service("web", VIP));
+        fixture.edit(edit);
+        fixture.run(60);
+        fixture.web.ready().cloned()
+    };
+    assert_eq!(after(|web| web.ignored = true), None);
+    assert_eq!(after(|web| web.kind = ServiceType::Other), None);
+    assert_eq!(
+        after(|web| web.load_balancer_class = Some("other".to_owned())),
+        Some(Ready::Announced)
+    );
+}
+
+#[test]
+fn route_counts_only_with_a_session_here_or_on_a_node_that_is_heard() {
+    let mut fixture = Fixture::new(config_for_all_nodes(), service("web", "203.0.113.1"));
+    fixture.input([endpoint(&fixture.web.clone()), owned(1, &[]), session(Some("bad peer AS"))]);
+    fixture.run(5);
+    assert_eq!((fixture.web.ingress.len(), fixture.condition()), (1, None));
+    fixture.run(10);
+    assert_eq!(fixture.condition(), Some((false, "NotAnnounced")));
+    assert!(fixture.message().ends_with("bad peer AS"), "{}", fixture.message());
+
+    fixture.input([session(None)]);
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, ""))));
+    let confirmed = FeatureEvent::ConfirmedNodes([NodeName("n2".to_owned())].into());
+    fixture.input([Event::Feature(confirmed), session(Some("refused"))]);
+    assert_eq!(fixture.run(60), 0);
+    fixture.input([Event::Feature(FeatureEvent::ConfirmedNodes(BTreeSet::new()))]);
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((false, "NotAnnounced"))));
+}
+
+#[test]
+fn only_the_first_nodes_report_that_they_lack_the_interface() {
+    let with_nodes_before = |count: usize| {
+        let services_interface = Some(InterfaceName("ens192".to_owned()));
+        let mut fixture =
+            Fixture::new(Config { services_interface, ..config() }, service("web", VIP));
+        let names = (0..count).map(|number| format!("a{number}")).chain(["n1".to_owned()]);
+        let node = |name| Node {
+            name: NodeName(name),
+            health: NodeHealth::HEALTHY,
+            service_labels: BTreeMap::new(),
+            labels: Default::default(),
+            addresses: Default::default(),
+        };
+        fixture.input(names.map(|name| Event::Cluster(ClusterEvent::NodeUpdated(node(name)))));
+        fixture.input([endpoint(&fixture.web.clone())]);
+        fixture.run(3_600);
+        fixture
+    };
+    let first = with_nodes_before(9);
+    assert_eq!((first.writes, first.condition()), (1, Some((false, "NotAnnounced"))));
+    assert!(first.message().contains("ens192 not found"), "{}", first.message());
+    assert_eq!(with_nodes_before(10).writes, 0);
+}

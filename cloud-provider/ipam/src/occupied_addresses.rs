@@ -1,0 +1,96 @@
+//! Replaces an address that this provider has chosen, and that a node has found to be another host's.
+//!
+//! An address that was ever in the status stays: clients and DNS may know it, and the other host is then the newcomer. No
+//! object shows that afterwards, so only the provider that chose an address replaces it.
+
+use crate::allocate::{Allocation, allocate};
+use crate::allocation_record::AllocationRecord;
+use crate::fencing::has_no_late_writes;
+use crate::free_addresses::Reserver;
+use crate::reconcile::ServiceDecision;
+use crate::refusal::RefusalWithShortage;
+use crate::service_write::{Edit, ServiceWrite};
+use crate::state::{IpamState, ServiceRecord};
+use std::collections::BTreeSet;
+use types::address::{AddressRequest, Vip, format_address_list};
+use types::kubernetes::ServiceKey;
+
+/// Limit of the addresses that are passed over. A router with proxy ARP answers for all.
+const MAX_OCCUPIED: usize = 256;
+
+impl IpamState {
+    /// Makes the addresses of other hosts free again, because those hosts may have gone.
+    pub fn forget_occupied_addresses(&mut self) {
+        self.apply_reserved(Reserver::OtherHost, BTreeSet::new());
+    }
+
+    /// Keeps the address that the Service `key` has to give up from being chosen again.
+    pub(crate) fn reserve_occupied_address(&mut self, key: &ServiceKey) {
+        let Some((vip, _)) = self.records.get(key).and_then(|record| self.occupied_address(record))
+        else {
+            return;
+        };
+        let mut occupied = self.reserved.get(&Reserver::OtherHost).cloned().unwrap_or_default();
+        if occupied.len() < MAX_OCCUPIED && occupied.insert(vip) {
+            self.apply_reserved(Reserver::OtherHost, occupied);
+        }
+    }
+
+    /// Returns the write that replaces an occupied address; `None` if there is none, or no free one.
+    pub(crate) fn decide_replacement(&self, record: &ServiceRecord) -> Option<ServiceDecision> {
+        let service = &record.service;
+        let Allocation { addresses, pool } = self.replacement(record)?.ok()?;
+        if has_no_late_writes(service) {
+            // The fence annotation tells the next leader that a write may be in flight.
+            return Some(ServiceDecision::Write(ServiceWrite::fence(service), addresses));
+        }
+        let mut write = ServiceWrite { pool, ..ServiceWrite::adopt(service) };
+        write.annotation = Edit::Set(format_address_list(&addresses));
+        write.copy_to_load_balancer_ip(service, &addresses);
+        self.add_records(&mut write, record, AllocationRecord::for_pool(service, &addresses));
+        Some(ServiceDecision::Write(write, addresses))
+    }
+
+    /// Returns the addresses of the Service with a free one in place of the occupied one. `None` if it keeps them all.
+    pub(crate) fn replacement(
+        &self,
+        record: &ServiceRecord,
+    ) -> Option<Result<Allocation, RefusalWithShortage>> {
+        let (occupied, current) = self.occupied_address(record)?;
+        if !self.reserved.get(&Reserver::OtherHost)?.contains(&occupied) {
+            return None;
+        }
+        let mut kept = current.addresses.clone();
+        kept.retain(|address| address.vip() != Some(occupied));
+        let mut allocation = match allocate(self, record, self.pools.as_ref()?, &kept) {
+            Ok(allocation) => allocation,
+            Err(refusal) => return Some(Err(refusal)),
+        };
+        // With `PreferDualStack` the pool may offer only the other family.
+        allocation.addresses.iter().find(|address| address.family() == occupied.family())?;
+        let position = |address: &AddressRequest| {
+            current.addresses.iter().position(|former| former.family() == address.family())
+        };
+        allocation.addresses.sort_by_key(|address| position(address).unwrap_or(usize::MAX));
+        Some(Ok(allocation))
+    }
+
+    /// Returns the address that may be replaced, and the record of all.
+    fn occupied_address(&self, record: &ServiceRecord) -> Option<(Vip, AllocationRecord)> {
+        let service = &record.service;
+        let vip = service.ready()?.occupied_address()?;
+        if !record.never_reported.contains(&vip) || service.options.applied.annotation {
+            return None;
+        }
+        // A Service that has joined a working address stays with it.
+        let mut holders = self.in_use.holders(vip).filter_map(|key| self.records.get(key));
+        if holders.any(|holder| holder.service.has_in_status(vip)) {
+            return None;
+        }
+        let current = AllocationRecord::current(service)?;
+        if !current.is_from_pool || !current.addresses.contains(&AddressRequest::Vip(vip)) {
+            return None;
+        }
+        Some((vip, current))
+    }
+}
