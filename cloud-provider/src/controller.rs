@@ -206,7 +206,7 @@ impl<'a> Term<'a> {
                 context.recorder.clone(),
             ),
             writes: PatchQueue::new(writer()).with_undo_reporter(undo_reporter),
-            ready: ReadyWriter::new(client.clone(), clock, writer(), &config.control_plane_leases),
+            ready: ReadyWriter::new(client.clone(), clock, writer(), config),
             events_tx,
             repeat_at: clock.now() + WARNING_REPEAT_INTERVAL,
             unrepeated: BTreeSet::new(),
@@ -344,7 +344,11 @@ impl<'a> Term<'a> {
     fn sync_service_warning_and_patch(&mut self, key: ServiceKey, now: Time) {
         self.ready.update(&self.ipam, &key);
         let plan = self.ipam.current_plan();
-        if self.service_events.record_if_changed(&key, self.warning_event(&key))
+        let event = self.warning_event(&key);
+        // The condition that reports a rejected write is a new version, and no reason for another Event.
+        let is_still_rejected = event.is_none() && self.ready.conditions.is_rejected(&key);
+        if !is_still_rejected
+            && self.service_events.record_if_changed(&key, event)
             && let Some(refusal) = plan.refusals.get(&key)
         {
             self.context.metrics.count_refusal(refusal.reason);
@@ -401,6 +405,8 @@ impl<'a> Term<'a> {
             WriteResult::Rejected(error) | WriteResult::WebhookFailed(error) => {
                 metrics.write_errors.inc();
                 let event = change.rejection_event(service, error);
+                self.ready.conditions.observe_rejection(service, &event.reason, &event.message);
+                self.ready.update(&self.ipam, service);
                 self.service_events.record_if_changed(service, Some(event));
             }
             WriteResult::TimedOut => {

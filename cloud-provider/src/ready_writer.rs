@@ -1,5 +1,6 @@
 //! Writes the conditions that [`ipam::ready_condition`] decides on, at a limited rate, and reads the Lease for Services.
 
+use crate::config::Config;
 use ipam::ready_condition::{LEASE_READ_INTERVAL, ReadyConditions, ReadyWrite, SERVICES_LEASE};
 use ipam::state::IpamState;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -15,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use types::annotations::PROBLEM;
-use types::kubernetes::{ObjectKey, ResourceVersion, ServiceKey};
+use types::kubernetes::{ResourceVersion, ServiceKey};
 use types::state_machine::Time;
 use types::undone_writes::WrittenFields;
 
@@ -73,15 +74,16 @@ pub(crate) struct ReadyWriter {
 }
 
 impl ReadyWriter {
-    /// The Lease for Services is looked for beside the `control_plane_leases`.
     pub(crate) fn new(
         client: Client,
         clock: Clock,
         writer: ServiceWriter,
-        control_plane_leases: &[ObjectKey],
+        config: &Config,
     ) -> Self {
         let (lease_tx, lease_rx) = mpsc::channel(1);
-        let namespaces = control_plane_leases.iter().map(|key| key.namespace.to_string()).collect();
+        // The Lease for Services is beside that of the control plane. With a class, it may be that of another installation.
+        let beside = config.control_plane_leases.iter().filter(|_| config.class.is_none());
+        let namespaces = beside.map(|key| key.namespace.to_string()).collect();
         Self {
             conditions: ReadyConditions::default(),
             clock,

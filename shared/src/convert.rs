@@ -23,8 +23,8 @@ use types::annotations::{
     ALLOCATION, CLEANUP_FINALIZER, DSR, EXCLUDE_NODE_LABEL, FENCE, FLUSH_CONNTRACK,
     FORCE_PER_SERVICE_ELECTION, HAS_IP_LABEL, IGNORE, IGNORE_SERVICE_SECURITY, IMPLEMENTATION,
     IMPLEMENTATION_LABEL, LEASE_NAME, LOADBALANCER_IPS, METAL_FACILITY, METAL_METRO,
-    METALLB_DISABLED_POOL, METALLB_POOL, SERVICE_INTERFACE, SERVICE_PROVIDED_LABEL, SERVICE_VLAN,
-    VIP_HOST, WITHOUT_ENDPOINTS,
+    METALLB_DISABLED_POOL, METALLB_POOL, PROBLEM, SERVICE_INTERFACE, SERVICE_PROVIDED_LABEL,
+    SERVICE_VLAN, VIP_HOST, WITHOUT_ENDPOINTS,
 };
 use types::bgp::service_annotations::ServiceBgpAttributes;
 use types::dhcp::DhcpAnnotations;
@@ -124,9 +124,19 @@ pub fn convert_service(mut object: ServiceObject) -> Service {
         lacks_ip_mode: entries.iter().any(|entry| entry.ip.is_some() && entry.ip_mode.is_none()),
         deleting: metadata.deletion_timestamp.is_some(),
         created: metadata.creation_timestamp.map_or(0, |time| time.0.as_second()),
-        conditions: StatusConditions::parse(conditions).map(Box::new),
+        conditions: status_conditions(conditions, &annotations),
         exceeded_limit: exceeded_limit.map(String::into_boxed_str),
     }
+}
+
+fn status_conditions(
+    list: Vec<serde_json::Value>,
+    annotations: &BTreeMap<String, String>,
+) -> Option<Box<StatusConditions>> {
+    let mut conditions = StatusConditions::parse(list)?;
+    conditions.has_wrong_annotation =
+        conditions.problem_annotation().as_ref() != annotations.get(PROBLEM);
+    Some(Box::new(conditions))
 }
 
 fn service_options(

@@ -76,7 +76,10 @@ impl IpamState {
     }
 
     /// Returns the address that may be replaced, and the record of all.
-    fn occupied_address(&self, record: &ServiceRecord) -> Option<(Vip, AllocationRecord)> {
+    pub(crate) fn occupied_address(
+        &self,
+        record: &ServiceRecord,
+    ) -> Option<(Vip, AllocationRecord)> {
         let service = &record.service;
         let vip = service.ready()?.occupied_address()?;
         if !record.never_reported.contains(&vip) || service.options.applied.annotation {

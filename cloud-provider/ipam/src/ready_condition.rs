@@ -61,6 +61,9 @@ pub struct ReadyConditions {
     /// Since when each Service waits for the nodes. It is overdue if it is not in `queue`.
     waiting_since: BTreeMap<ServiceKey, Time>,
     queue: BTreeSet<(Time, ServiceKey)>,
+    /// For Services whose address write is rejected, the first such error. Each write of the condition
+    /// leads to another attempt, so a text that varies must not lead to another write.
+    rejections: BTreeMap<ServiceKey, Ready>,
     node_writes: u64,
     last_node_write_at: Option<Time>,
 }
@@ -68,6 +71,9 @@ pub struct ReadyConditions {
 impl ReadyConditions {
     /// Takes note of a Service that was planned again, or deleted.
     pub fn update(&mut self, ipam: &IpamState, key: &ServiceKey, now: Time) {
+        if !ipam.plan.writes.contains_key(key) {
+            self.rejections.remove(key);
+        }
         let waits = self.wanted(ipam, key).is_some_and(|(service, wanted)| {
             wanted.waits_for_nodes && service.ready() != wanted.ready.as_ref()
         });
@@ -79,6 +85,17 @@ impl ReadyConditions {
             self.waiting_since.insert(key.clone(), now);
             self.queue.insert((now, key.clone()));
         }
+    }
+
+    /// Takes note that the API server rejects the planned write of the Service `key`.
+    pub fn observe_rejection(&mut self, key: &ServiceKey, reason: &str, message: &str) {
+        self.rejections.entry(key.clone()).or_insert_with(|| Ready::from_provider(reason, message));
+    }
+
+    /// Returns whether the Service `key` still needs a write, and one was rejected.
+    #[must_use]
+    pub fn is_rejected(&self, key: &ServiceKey) -> bool {
+        self.rejections.contains_key(key)
     }
 
     /// Takes note of what nodes have written. Returns whether that affects all Services.
@@ -134,7 +151,8 @@ impl ReadyConditions {
     pub fn write(&self, ipam: &IpamState, key: &ServiceKey) -> Option<ReadyWrite> {
         let (service, ready) = self.due(ipam, key)?;
         // Two writes for one version would conflict, and addresses come first.
-        if service.ready() == ready.as_ref() || ipam.plan.writes.contains_key(key) {
+        let awaits_write = ipam.plan.writes.contains_key(key) && !self.rejections.contains_key(key);
+        if service.has_ready(ready.as_ref()) || awaits_write {
             return None;
         }
         let mut conditions = service.conditions.as_deref().cloned().unwrap_or_default();
@@ -178,14 +196,18 @@ impl ReadyConditions {
             // A load balancer of another class may have another provider.
             return if is_own && service.kind == ServiceType::Other { later(None) } else { None };
         }
+        if service.ignored {
+            return if is_own { later(None) } else { None };
+        }
         if !service.ingress.is_empty() {
+            // Another program announces what is only allocated.
+            let is_announced =
+                present.is_some_and(|ready| ready.is_true() && *ready != Ready::Allocated);
             let says_stopped = present
                 .and_then(Ready::problem)
                 .is_some_and(|problem| problem.reason == ANNOUNCER_STOPPED);
             return match self.announcers {
-                Announcers::Stopped if present.is_some_and(Ready::is_true) => {
-                    now(Some(announcer_stopped()))
-                }
+                Announcers::Stopped if is_announced => now(Some(announcer_stopped())),
                 Announcers::Stopped | Announcers::Unknown if says_stopped => now(present.cloned()),
                 // Nodes up to 0.4.0 write the status, and leave the condition.
                 _ if is_own => later(None),
@@ -198,7 +220,10 @@ impl ReadyConditions {
         if let Some(refusal) = ipam.plan.refusals.get(key) {
             return now(Some(Ready::from_provider(&refusal.reason.to_string(), &refusal.message)));
         }
-        if !service.ignored && service.address_sources().is_ok_and(|sources| !sources.is_empty()) {
+        if let Some(rejection) = self.rejections.get(key) {
+            return now(Some(rejection.clone()));
+        }
+        if service.address_sources().is_ok_and(|sources| !sources.is_empty()) {
             return later(Some(no_announcer()));
         }
         if is_own { later(None) } else { None }

@@ -329,7 +329,7 @@ impl IpamState {
             let addresses = service.requested_addresses().unwrap_or_default();
             if self.plan.unmet_requests.contains_key(key)
                 || missing_family(service, &addresses).is_some()
-                || self.replacement(record).is_some()
+                || self.occupied_address(record).is_some()
                 || self.has_outdated_pool_record(service, &addresses)
             {
                 dependent.push(key.clone());

@@ -335,6 +335,12 @@ impl Service {
         self.conditions.as_ref()?.ready.as_ref()
     }
 
+    /// Returns whether it has this condition `kube-vip.io/Ready`, with the annotation that goes with it.
+    #[must_use]
+    pub fn has_ready(&self, ready: Option<&Ready>) -> bool {
+        self.ready() == ready && !self.conditions.as_ref().is_some_and(|it| it.has_wrong_annotation)
+    }
+
     /// Returns the pool that its status names.
     #[must_use]
     pub fn pool_record(&self) -> Option<&PoolRecord> {

@@ -61,6 +61,9 @@ pub struct StatusConditions {
     /// `lastTransitionTime` of that condition; `None` for the time of the write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_since: Option<Box<str>>,
+    /// [`crate::annotations::PROBLEM`] does not agree with that condition, as after `kubectl replace`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_wrong_annotation: bool,
     /// Conditions of other programs, kept because a patch replaces the whole list.
     pub others: Vec<Value>,
 }
@@ -85,8 +88,16 @@ impl StatusConditions {
         let pool = take(POOL).and_then(|text| PoolRecord::parse(&text));
         // Nearly every Service has only our conditions, and would keep the memory of the list.
         others.shrink_to_fit();
-        let conditions =
-            Self { shared, dns_group, used_by_nodes, pool, ready, ready_since, others };
+        let conditions = Self {
+            shared,
+            dns_group,
+            used_by_nodes,
+            pool,
+            ready,
+            ready_since,
+            has_wrong_annotation: false,
+            others,
+        };
         (conditions != Self::default()).then_some(conditions)
     }
 
@@ -96,6 +107,7 @@ impl StatusConditions {
             self.ready_since = None;
         }
         self.ready = ready;
+        self.has_wrong_annotation = false;
     }
 
     /// Returns the value of [`crate::annotations::PROBLEM`] that goes with these conditions.
@@ -169,6 +181,7 @@ mod tests {
                 .into(),
             ready: Some(Ready::Announced),
             ready_since: Some("2025-01-01T00:00:00Z".into()),
+            has_wrong_annotation: false,
             others: vec![json!({"type": "Other"})],
         };
         let written = conditions.to_json("2026-01-01T00:00:00Z");

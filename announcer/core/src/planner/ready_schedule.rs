@@ -48,7 +48,7 @@ impl ReadySchedule {
     pub(super) fn extend(&mut self, verdicts: Vec<(&Service, Verdict)>, before: &Self) {
         for (service, verdict) in verdicts {
             let key = &service.key;
-            let is_written = service.ready() == verdict.ready.as_ref();
+            let is_written = service.has_ready(verdict.ready.as_ref());
             let problem = verdict.ready.as_ref().and_then(Ready::problem).map(hash);
             let was_written = problem.is_some() && before.accepted.get(key) == problem.as_ref();
             if let Some(problem) = problem.filter(|_| is_written || was_written) {
@@ -57,8 +57,9 @@ impl ReadySchedule {
             if is_written {
                 continue;
             }
-            let is_disputed =
-                was_written && service.ready().is_some_and(|other| !other.is_from_provider());
+            let is_other_nodes =
+                |other: &Ready| !other.is_from_provider() && Some(other) != verdict.ready.as_ref();
+            let is_disputed = was_written && service.ready().is_some_and(is_other_nodes);
             // The details of a message may keep changing.
             let known =
                 before.changes.get(key).filter(|known| reason(&known.verdict) == reason(&verdict));

@@ -127,6 +127,15 @@ impl Evidence<'_> {
         let warning = undone_warning(eligible.service, state)
             .or_else(|| outside_subnets_warning(eligible, self.all))
             .or_else(|| ignored_request_warnings(eligible).into_iter().next());
+        // Warnings that only this node knows may pass in a moment, and must not delay `True`.
+        if warning.is_none()
+            && eligible.service.ready().is_some_and(Ready::is_true)
+            && let Some(reported) = self.warnings.get(&eligible.service.key)
+            && let Some(first) = reported.warnings.first()
+        {
+            let ready = Some(Ready::WithWarning(first.to_problem()));
+            return Some(Verdict { ready, urgency: Urgency::IfItLasts });
+        }
         Some(Verdict::immediate(match warning {
             Some(warning) => Ready::WithWarning(warning.to_problem()),
             None if eligible.announcement().is_announced() => Ready::Announced,

@@ -227,7 +227,8 @@ fn missing_default_interface(
 ) -> Option<String> {
     let error = resolver.interface(&InterfaceChoice::Default).err()?;
     let mut first_nodes = state.cluster.nodes().take(MAX_REPORTING_NODES);
-    if !first_nodes.any(|node| node.name == config.node) {
+    // Without the status, nothing shows whether another node announces a Service.
+    if !config.update_status || !first_nodes.any(|node| node.name == config.node) {
         return None;
     }
     // Without the name of the node, so that all with the same problem agree.

@@ -76,6 +76,8 @@ fn only_address_stays_until_the_pool_has_another() {
     let (mut fixture, web) = served(&[("range-global", "10.0.0.1")], service("shop", "web"));
     find_host(&mut fixture, &web, "10.0.0.1");
     assert_eq!(fixture.addresses(&web), "10.0.0.1");
+    fixture.ipam.forget_occupied_addresses();
+    fixture.settle();
     fixture.ipam.apply(pools_seen(&POOLS));
     fixture.settle();
     assert_eq!(fixture.addresses(&web), "10.0.0.2");

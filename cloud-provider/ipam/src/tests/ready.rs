@@ -99,8 +99,26 @@ fn service_that_no_node_attends_to_is_reported_until_any_version_writes_its_stat
     fixture.node_writes(Some("10.0.0.1"), None);
     assert_eq!((fixture.run(600), fixture.reason()), (1, None));
 
-    let mut ignored = Fixture::new(&POOLS, Service { ignored: true, ..service("shop", "web") });
-    assert_eq!(ignored.run(600), 0);
+    for pools in [&POOLS[..], &[]] {
+        let mut ignored = Fixture::new(pools, Service { ignored: true, ..service("shop", "web") });
+        assert_eq!(ignored.run(600), 0);
+    }
+}
+
+#[test]
+fn rejected_address_replaces_the_refusal_before_it() {
+    let mut fixture = Fixture::new(&[], service("shop", "web"));
+    fixture.run(1);
+    let Fixture { provider, conditions, web, .. } = &mut fixture;
+    provider.ipam.apply(pools_seen(&POOLS));
+    provider.plan();
+    assert_eq!(conditions.write(&provider.ipam, web), None, "the address comes first");
+    for attempt in ["first", "second"] {
+        conditions.observe_rejection(web, "UpdateRejected", attempt);
+        conditions.update(&provider.ipam, web, Time::START);
+        let write = conditions.write(&provider.ipam, web).unwrap();
+        assert_eq!(write.conditions.ready, Some(Ready::from_provider("UpdateRejected", "first")));
+    }
 }
 
 #[test]

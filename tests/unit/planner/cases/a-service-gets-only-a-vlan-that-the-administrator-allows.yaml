@@ -50,4 +50,4 @@ steps:
       - {address: {link: eth0.200, address: 203.0.113.11/24, ours: false}}
       - {owned: {eth0.200: {default@eth0.200: [192.0.2.11]}}}
     plan:
-      warnings: {shop/web: {reason: GatewayNotUsed, mentions: eth0.200}}
+      warnings: {shop/web: {reason: OutsideSubnets GatewayNotUsed, mentions: eth0.200}}

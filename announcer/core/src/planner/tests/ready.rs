@@ -144,6 +144,16 @@ fn upgrade_costs_one_write() {
 }
 
 #[test]
+fn annotation_that_a_manifest_has_removed_or_added_is_corrected_at_once() {
+    for address in [VIP, "198.51.100.1"] {
+        let mut fixture = Fixture::announced(service("web", address));
+        fixture.run(1);
+        fixture.edit(|web| web.conditions.get_or_insert_default().has_wrong_annotation = true);
+        assert_eq!((fixture.run(1), fixture.run(60)), (1, 0), "{address}");
+    }
+}
+
+#[test]
 fn it_is_not_true_before_the_address_is_announced() {
     let mut fixture = Fixture::new(config(), service("web", VIP));
     fixture.input([endpoint(&fixture.web.clone()), owned(1, &[])]);
