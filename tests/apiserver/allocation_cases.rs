@@ -11,7 +11,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use tests::api_server::{Bare, Stack};
 use tests::cluster::SOON;
-use tests::cluster::service::TestService;
+use tests::cluster::service::{TestService, has_at_most_ready_written};
 use types::annotations::{LOADBALANCER_IPS, SERVICE_INTERFACE};
 
 /// Those whose Services no API server takes, and what it says.
@@ -147,10 +147,10 @@ async fn compare(bare: &Bare, asking: &TestService, case: &Case) -> Result<()> {
             return Ok(());
         }
     }
-    // Nothing was written, and nothing is to come.
+    // Nothing was written but why, and nothing is to come.
     bare.await_passage(class).await?;
     let now = asking.now().await?;
-    ensure!(now.resource_version() == asking.made.resource_version(), "it was written: {now:?}");
+    ensure!(has_at_most_ready_written(&asking.made, &now), "it was written: {now:?}");
     Ok(())
 }
 

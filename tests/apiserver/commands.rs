@@ -105,12 +105,12 @@ default/late   Exhausted   cidr-global has 4 of 4 IPv4 addresses in use, 3 of th
 async fn forbidden_read_is_named_and_the_rest_is_used() -> Result<()> {
     let bare = Bare::start().await?;
     bare.set_pools(&json!({"cidr-global": "198.51.100.8/30"})).await?;
-    let foreign = [("KUBEVIP_NAMESPACE", "default")];
+    let foreign = [("KUBEVIP_NAMESPACE", "default"), ("KUBEVIP_CONFIG_MAP", "other")];
     let ended = ask(bare.provider(), &["pools"], &foreign).await?;
     assert_eq!(ended.status.code(), Some(1), "{ended:?}");
     assert!(
         ended.stderr.starts_with(
-            "cannot read the ConfigMap default/kubevip, so the address pools are unknown: "
+            "cannot read the ConfigMap default/other, so the address pools are unknown: "
         ),
         "{ended:?}"
     );
@@ -241,7 +241,7 @@ async fn check_without_a_file_shows_the_nodes_of_the_live_pools_and_peers() -> R
     let ended = ask(bare.admin(), &["check"], &[]).await?;
     assert_eq!(ended.status.code(), Some(1), "{ended:?}");
     assert!(ended.stdout.contains("[NoConfigMap]"), "{ended:?}");
-    let ended = ask(bare.provider(), &["check"], &[("KUBEVIP_NAMESPACE", "default")]).await?;
+    let ended = ask(bare.provider(), &["check"], &[("KUBEVIP_CONFIG_MAP", "other")]).await?;
     assert_eq!(ended.status.code(), Some(2), "{ended:?}");
 
     let nodes: Api<Node> = Api::all(bare.client.clone());

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::api_server::Bare;
-use tests::cluster::service::{TestService, allocated};
+use tests::cluster::service::{TestService, allocated, without_ready};
 use tests::cluster::{LATER, merge};
 use tests::local::{ScratchFile, cloud_provider};
 use tests::process::{Running, output};
@@ -79,8 +79,8 @@ impl Fixture {
     async fn stored(&self, manifests: &[Value]) -> Result<Vec<Value>> {
         let mut stored = Vec::new();
         for manifest in manifests {
-            let mut service =
-                self.service(manifest["metadata"]["name"].as_str().unwrap()).await?.made;
+            let name = manifest["metadata"]["name"].as_str().unwrap();
+            let mut service = without_ready(self.service(name).await?.made);
             let spec = service.spec.take().unwrap_or_default();
             let is_served = !service.finalizers().is_empty() && !allocated(&service).is_empty();
             ensure!(is_served == (spec.type_.as_deref() == Some("LoadBalancer")), "{service:?}");

@@ -5,7 +5,6 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Service;
-use kube::ResourceExt;
 use kube::api::{Api, PostParams};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -13,7 +12,9 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use tests::api_server::Bare;
 use tests::audit::{AuditEntry, entries};
-use tests::cluster::service::{NewService, TestService, allocated, reported};
+use tests::cluster::service::{
+    NewService, TestService, allocated, has_at_most_ready_written, reported, without_ready,
+};
 use tests::cluster::{LATER, SYSTEM, merge, wait};
 use tests::local::{cloud_provider, root};
 
@@ -76,18 +77,23 @@ impl Left {
         merge(&mut wanted, change);
         let wanted = essence(&without_nulls(wanted));
         let is_right = |service: &Service| {
-            let found = essence(&serde_json::to_value(service).unwrap_or_default());
+            let found =
+                essence(&serde_json::to_value(without_ready(service.clone())).unwrap_or_default());
             (found == wanted).then_some(())
         };
         let what = format!("what stands in {}: {wanted}", self.file);
         self.service.becomes(&what, LATER, is_right).await
     }
 
-    /// It is at the very version at which it was left.
+    /// It is as it was left, but for the condition that no announcer runs here.
     async fn stays(&self) -> Result<()> {
         let now = self.service.now().await?;
-        let (before, after) = (self.service.made.resource_version(), now.resource_version());
-        ensure!(before == after, "{} was written: {}", self.file, serde_json::to_string(&now)?);
+        ensure!(
+            has_at_most_ready_written(&self.service.made, &now),
+            "{} was written: {}",
+            self.file,
+            serde_json::to_string(&now)?
+        );
         Ok(())
     }
 
@@ -141,7 +147,8 @@ fn may_be_given_something(left: &Value) -> bool {
 async fn written(bare: &Bare, wanted: &[String]) -> Result<Vec<String>> {
     wait::answer("the audit log", LATER, || async {
         let asked = entries(&bare.audit_log())?;
-        let writes = asked.iter().filter(|entry| entry.writes("services"));
+        let writes =
+            asked.iter().filter(|entry| entry.writes("services") && !entry.is_for_status());
         let written: Vec<_> = writes.map(AuditEntry::object).collect();
         let lacking = wanted.iter().find(|name| !written.contains(name));
         ensure!(lacking.is_none(), "{lacking:?} is not there");

@@ -51,6 +51,12 @@ impl AuditEntry {
         !reads && self.object_ref.as_ref().is_some_and(|object| object.resource == resource)
     }
 
+    /// Whether it is about the status of an object.
+    #[must_use]
+    pub fn is_for_status(&self) -> bool {
+        self.object_ref.as_ref().is_some_and(|object| object.subresource == "status")
+    }
+
     /// Whether it listed objects.
     #[must_use]
     pub fn lists(&self) -> bool {

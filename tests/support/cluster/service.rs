@@ -8,7 +8,8 @@ use kube::api::{Api, DeleteParams, Patch, PatchParams};
 use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::time::Duration;
-use types::annotations::LOADBALANCER_IPS;
+use types::annotations::{LOADBALANCER_IPS, PROBLEM};
+use types::ready::READY;
 
 /// The port on which backends answer with a web page.
 pub(crate) const BACKEND_PORT: u16 = 8080;
@@ -224,4 +225,33 @@ pub fn allocated(service: &Service) -> Vec<IpAddr> {
         .flat_map(|text| text.split(','))
         .filter_map(|element| element.trim().parse().ok())
         .collect()
+}
+
+/// Returns `service` without the condition `kube-vip.io/Ready` and its annotation, for tests of all else that is written. Without an
+/// announcer, a Service gets them after some time.
+#[must_use]
+pub fn without_ready(mut service: Service) -> Service {
+    if let Some(annotations) = &mut service.metadata.annotations {
+        annotations.remove(PROBLEM);
+    }
+    service.metadata.annotations.take_if(|annotations| annotations.is_empty());
+    if let Some(status) = &mut service.status {
+        status
+            .conditions
+            .iter_mut()
+            .for_each(|list| list.retain(|condition| condition.type_ != READY));
+        status.conditions.take_if(|list| list.is_empty());
+    }
+    service
+}
+
+/// Returns whether nothing was written between two versions of a Service, or only that condition.
+#[must_use]
+pub fn has_at_most_ready_written(before: &Service, after: &Service) -> bool {
+    let mut rest = without_ready(after.clone());
+    if rest != *after {
+        rest.metadata.resource_version.clone_from(&before.metadata.resource_version);
+        rest.metadata.managed_fields.clone_from(&before.metadata.managed_fields);
+    }
+    rest == without_ready(before.clone())
 }

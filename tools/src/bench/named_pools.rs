@@ -97,7 +97,9 @@ async fn allocate(pools: &Value) -> Result<Allocation> {
     ensure!(distinct.len() == addresses.len(), "an address was given twice");
     let what = "a whole last line of the audit log";
     let requests = wait::answer(what, SOON, || async { entries(&bare.audit_log()) }).await?;
-    let writes = requests.iter().filter(|entry| entry.is_from(ACCOUNT) && entry.writes("services"));
+    let writes = requests.iter().filter(|entry| {
+        entry.is_from(ACCOUNT) && entry.writes("services") && !entry.is_for_status()
+    });
     let writes_per_service = f64::from(u32::try_from(writes.count())?) / f64::from(SERVICES);
     Ok(Allocation { seconds, cpu_seconds, writes_per_service, addresses })
 }
