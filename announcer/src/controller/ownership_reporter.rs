@@ -74,9 +74,7 @@ impl OwnershipReporter {
                     &group,
                     *after,
                 );
-                if *reason != TakeoverReason::Regrouped {
-                    self.emit_events(&group, reason, state);
-                }
+                self.report_moves(&group, reason, state);
             }
             ElectionEvent::Released { group_id, reason } => {
                 let Some(group) = group(group_id) else { return };
@@ -154,10 +152,14 @@ impl OwnershipReporter {
         self.log_batcher.handle_input(self.clock.now(), item);
     }
 
-    fn emit_events(&self, group: &VipGroup, reason: &TakeoverReason, state: &PlannerState) {
+    fn report_moves(&self, group: &VipGroup, reason: &TakeoverReason, state: &PlannerState) {
         for service in group.services.iter().filter_map(|key| state.common.cluster.service(key)) {
             let addresses: Vec<String> =
                 state.vips_of(service).iter().map(Vip::to_string).collect();
+            let recorded_owner = service.options.vip_host.as_deref();
+            if addresses.is_empty() || !reason.is_move_to(&self.node, recorded_owner) {
+                continue;
+            }
             self.recorder.record(EventRequest {
                 subject: subject(service, "owner"),
                 severity: Severity::Normal,

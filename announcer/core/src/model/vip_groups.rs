@@ -172,6 +172,22 @@ impl TakeoverReason {
             Self::Restarted => "restart",
         }
     }
+
+    /// Returns whether addresses that `node` takes over for this reason were on another node before.
+    /// `recorded_owner` is the node that their Service names.
+    #[must_use]
+    pub fn is_move_to(&self, node: &NodeName, recorded_owner: Option<&str>) -> bool {
+        match self {
+            Self::OwnerSilent(former) | Self::HandedOver(former) | Self::Released(former) => {
+                former != node
+            }
+            // The election knows of no former owner, as after a restart of all nodes.
+            Self::Unowned | Self::LeaseExpired => {
+                recorded_owner.is_some_and(|former| former != node.0)
+            }
+            Self::Restarted | Self::Regrouped => false,
+        }
+    }
 }
 
 /// Phrase for logs, Events and `kube-vip status`.
@@ -194,3 +210,28 @@ pub type OwnershipByInterface = BTreeMap<InterfaceName, Ownership>;
 
 /// How long the kernel answers for a process that was asked to end.
 pub const RESTART_TIME: Duration = Duration::from_secs(30);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn takeover_is_a_move_only_after_another_owner() {
+        let [n1, n2] = ["n1", "n2"].map(|name| NodeName(name.to_owned()));
+        for (reason, recorded_owner, is_move) in [
+            (TakeoverReason::Unowned, None, false),
+            (TakeoverReason::Unowned, Some("n1"), false),
+            (TakeoverReason::Unowned, Some("n2"), true),
+            (TakeoverReason::LeaseExpired, None, false),
+            (TakeoverReason::LeaseExpired, Some("n2"), true),
+            (TakeoverReason::Restarted, Some("n1"), false),
+            (TakeoverReason::Regrouped, Some("n1"), false),
+            (TakeoverReason::Released(n1.clone()), Some("n1"), false),
+            (TakeoverReason::HandedOver(n2.clone()), None, true),
+            // Without the API server, n2 could not write its name.
+            (TakeoverReason::OwnerSilent(n2), Some("n1"), true),
+        ] {
+            assert_eq!(reason.is_move_to(&n1, recorded_owner), is_move, "{reason:?}");
+        }
+    }
+}
