@@ -329,7 +329,8 @@ impl<'a> Term<'a> {
         let is_missing = data.is_none();
         if is_missing && !self.config_map_missing && self.metal.is_none() {
             let config_map = self.ipam.config_map().map(tracing::field::display);
-            tracing::warn!(
+            // Services with fixed addresses need none. One that does gets a Warning.
+            tracing::info!(
                 config_map,
                 "the ConfigMap with the address pools does not exist: create it, or name another one with \
                      KUBEVIP_CONFIG_MAP and KUBEVIP_NAMESPACE"

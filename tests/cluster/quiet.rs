@@ -10,11 +10,9 @@ use tests::cluster::{Cluster, LATER, SYSTEM, wait};
 use tests::process::{kubectl, output, run};
 
 /// Parts of warnings that are true while a test sets its objects up.
-const TRUE_WARNINGS: [&str; 2] = [
+const TRUE_WARNINGS: [&str; 1] = [
     // A busy machine needs more than ten seconds to start a pod.
     "NoEndpoints",
-    // Tests delete it before they apply their own.
-    "the ConfigMap with the address pools does not exist",
 ];
 
 /// The logs of both programs, by the name of the pod. The default is the time before any pod ran.

@@ -128,10 +128,11 @@ async fn service_announcers_match_recording() -> Result<()> {
         ["create", "clusterrolebinding", "all", "--clusterrole=cluster-admin", account];
     output(segment.api.kubectl(&all_rights)).await?;
     let all = services(&segment).await?;
-    segment.start_announcers(&[
-        ("enable_node_labeling", "true"),
-        ("enable_service_security", "true"),
-    ])?;
+    let settings = [("enable_node_labeling", "true"), ("enable_service_security", "true")];
+    // n1 gets addresses first, so that its end moves some.
+    segment.start_announcer("n1", &settings)?;
+    all[0].addresses_within(LATER).await.with_context(|| segment.last_lines())?;
+    segment.start_announcer("n2", &settings)?;
     let announced: Vec<_> = all.iter().filter(|service| service.name != "ignored").collect();
     for service in &announced {
         service.addresses_within(LATER).await.with_context(|| segment.last_lines())?;
