@@ -86,6 +86,9 @@ struct CheckArgs {
     cluster_options: ClusterOptions,
 }
 
+/// Whether the cluster has answered the search for its provider.
+type Reached = Result<(), ClusterReadError>;
+
 /// The findings about the ConfigMap.
 pub(super) struct CheckResult {
     /// The file with the ConfigMap.
@@ -140,13 +143,14 @@ async fn run(invocation: Invocation<'_>) -> ExitCode {
         Ok(args) => args,
         Err(error) => return exit_with_usage_error(&error),
     };
+    let mut reached = Ok(());
     if !args.offline {
-        adopt_settings(&mut args.cluster_options, invocation).await;
+        reached = adopt_settings(&mut args.cluster_options, invocation).await;
     }
     let result = if args.files.is_empty() {
-        check_live_config_map(&args).await
+        check_live_config_map(&args, reached).await
     } else {
-        check_files(&args).await
+        check_files(&args, reached).await
     };
     let result = match result {
         Ok(result) => result,
@@ -179,7 +183,7 @@ pub(super) fn read_file(name: &str) -> anyhow::Result<InputFile> {
 }
 
 /// Checks the files. Reads the cluster as well, unless `--offline` is given or the files have no ConfigMap to compare.
-async fn check_files(args: &CheckArgs) -> anyhow::Result<CheckResult> {
+async fn check_files(args: &CheckArgs, reached: Reached) -> anyhow::Result<CheckResult> {
     let files = args.files.iter().map(|name| read_file(name)).collect::<Result<Vec<_>, _>>()?;
     let config_map = find_config_map(&files, &args.cluster_options.pools);
     if config_map.data.is_none() {
@@ -188,7 +192,7 @@ async fn check_files(args: &CheckArgs) -> anyhow::Result<CheckResult> {
     let cluster = if args.offline {
         Err("cluster not checked (--offline)".to_owned())
     } else {
-        let cluster = read_cluster_and_installation(args).await;
+        let cluster = read_cluster_and_installation(args, reached).await;
         cluster.map_err(|error| format!("cluster not checked: {error}"))
     };
     let (snapshot, notes) = match cluster {
@@ -204,11 +208,11 @@ async fn check_files(args: &CheckArgs) -> anyhow::Result<CheckResult> {
 }
 
 /// Checks the ConfigMap in the cluster. Fails if that cannot be read, which must not pass for valid.
-async fn check_live_config_map(args: &CheckArgs) -> anyhow::Result<CheckResult> {
+async fn check_live_config_map(args: &CheckArgs, reached: Reached) -> anyhow::Result<CheckResult> {
     let key = &args.cluster_options.pools;
     let cannot_read =
         || format!("cannot check the ConfigMap {key} in the cluster (-f names a file)");
-    let cluster = read_cluster_and_installation(args).await.with_context(cannot_read)?;
+    let cluster = read_cluster_and_installation(args, reached).await.with_context(cannot_read)?;
     let data = cluster.snapshot.live_pools().cloned();
     let mut findings = Vec::new();
     if data.is_none() {
@@ -224,7 +228,9 @@ async fn check_live_config_map(args: &CheckArgs) -> anyhow::Result<CheckResult> 
 
 async fn read_cluster_and_installation(
     args: &CheckArgs,
+    reached: Reached,
 ) -> Result<ClusterSnapshot, ClusterReadError> {
+    reached?;
     let mut cluster = read_cluster(&args.cluster_options, true, None).await?;
     match installation::read(&cluster.client, &args.cluster_options.pools).await {
         Ok(installation) => cluster.snapshot.installation = installation,

@@ -64,14 +64,18 @@ async fn run(invocation: Invocation<'_>) -> ExitCode {
         Ok(args) => args,
         Err(error) => return exit_with_usage_error(&error),
     };
+    let mut reached = Ok(());
     if args.files.is_empty() {
-        adopt_settings(&mut args.cluster_options, invocation).await;
+        reached = adopt_settings(&mut args.cluster_options, invocation).await;
     }
     let options = &args.cluster_options;
     let mut messages = Messages::default();
     let inputs: Result<Vec<_>, _> = args.files.iter().map(|name| read_file(name)).collect();
     let source = match inputs {
-        Ok(inputs) if inputs.is_empty() => cluster::read(options, &mut messages).await,
+        Ok(inputs) if inputs.is_empty() => match reached {
+            Ok(()) => cluster::read(options, &mut messages).await,
+            Err(error) => Err(error.to_string()),
+        },
         Ok(inputs) => files::read(&inputs, options.class.clone(), &mut messages),
         Err(error) => return exit_with_usage_error(&format!("{error:#}")),
     };

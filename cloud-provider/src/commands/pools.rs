@@ -74,8 +74,11 @@ async fn run(invocation: Invocation<'_>) -> ExitCode {
         Ok(args) => args,
         Err(error) => return exit_with_usage_error(&error),
     };
-    adopt_settings(&mut args.cluster_options, invocation).await;
-    let cluster = match read_cluster(&args.cluster_options, false, args.metal.as_ref()).await {
+    let read = async {
+        adopt_settings(&mut args.cluster_options, invocation).await?;
+        read_cluster(&args.cluster_options, false, args.metal.as_ref()).await
+    };
+    let cluster = match read.await {
         Ok(cluster) => cluster,
         Err(error) => {
             print_stderr(&error);

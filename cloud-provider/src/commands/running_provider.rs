@@ -2,7 +2,7 @@
 //! reads the same ConfigMap and serves the same class.
 
 use crate::commands::containers::ProgramContainer;
-use crate::commands::pools::{ListError, list_all_pages};
+use crate::commands::pools::{ClusterReadError, ListError, list_all_pages};
 use crate::commands::{Invocation, PROGRAM_NAME};
 use crate::config::{
     CLUSTER_SETTINGS, CONFIG_MAP_SETTINGS, ClusterOptions, PROVIDER_CONFIG, PROVIDER_VARIABLES,
@@ -82,6 +82,14 @@ impl ProviderWorkload {
 /// # Errors
 /// The message of the first list that has failed, if no provider was found.
 pub async fn list(client: &Client) -> Result<Vec<ProviderWorkload>, String> {
+    list_workloads(client).await.map_err(unread_message)
+}
+
+fn unread_message(error: ListError) -> String {
+    error.message(&"the workload of the cloud provider", "")
+}
+
+async fn list_workloads(client: &Client) -> Result<Vec<ProviderWorkload>, ListError> {
     let kinds = [ApiResource::erase::<StatefulSet>(&()), ApiResource::erase::<Deployment>(&())];
     let lists = kinds.iter().flat_map(|resource| {
         let labelled = ListParams::default().labels(PART_OF_KUBE_VIP);
@@ -100,9 +108,7 @@ pub async fn list(client: &Client) -> Result<Vec<ProviderWorkload>, String> {
         }
     }
     match first_error {
-        Some(error) if found.is_empty() => {
-            Err(error.message(&"the workload of the cloud provider", ""))
-        }
+        Some(error) if found.is_empty() => Err(error),
         _ => Ok(found),
     }
 }
@@ -125,13 +131,16 @@ pub fn choose<'a>(
 }
 
 /// Completes `options` from the provider of their cluster, and says which ConfigMap that reads.
-/// They stay as they are if none is found.
-pub(super) async fn adopt_settings(options: &mut ClusterOptions, invocation: Invocation<'_>) {
-    // The command reports a missing cluster itself.
-    let Ok(connection) = connect(&options.kubeconfigs, &ApiRequestMetrics::default()).await else {
-        return;
+/// They stay as they are if none is found. After an error the command need not wait a second time.
+pub(super) async fn adopt_settings(
+    options: &mut ClusterOptions,
+    invocation: Invocation<'_>,
+) -> Result<(), ClusterReadError> {
+    let connection = connect(&options.kubeconfigs, &ApiRequestMetrics::default()).await?;
+    let listed = match list_workloads(&connection.client).await {
+        Err(ListError::NoResponse(why)) => return Err(ClusterReadError::NoResponse(why)),
+        other => other.map_err(unread_message),
     };
-    let listed = list(&connection.client).await;
     let workloads = listed.as_deref().unwrap_or_default();
     if let Some((workload, completed)) = choose(workloads, options, options.class.as_deref()) {
         let ProviderWorkload { kind, namespace, name, .. } = workload;
@@ -140,7 +149,7 @@ pub(super) async fn adopt_settings(options: &mut ClusterOptions, invocation: Inv
             "using the ConfigMap {pools}, as the {kind} {namespace}/{name} does"
         ));
         *options = completed;
-        return;
+        return Ok(());
     }
     // The provider's own program also runs in its pod. There the settings are right as they are,
     // and the role lists no workloads.
@@ -150,6 +159,7 @@ pub(super) async fn adopt_settings(options: &mut ClusterOptions, invocation: Inv
         let why = listed.err().unwrap_or_else(|| "no cloud provider was found".to_owned());
         print_stderr(&format!("using the default ConfigMap {}: {why}", options.pools));
     }
+    Ok(())
 }
 
 #[cfg(test)]
