@@ -134,6 +134,14 @@ fn mistakes_in_the_config_map_are_named() {
 }
 
 #[test]
+fn misspelt_annotation_is_named_without_a_condition() {
+    let mut cluster = Cluster::healthy();
+    cluster.services[0]["status"]["conditions"] = Value::Null;
+    cluster.services[0]["metadata"]["annotations"]["kube-vip.io/loadBalancerIPs"] = json!(ADDRESS);
+    assert_cause(&cluster.facts(), LinkName::Service, "UnknownAnnotation", LOADBALANCER_IPS);
+}
+
+#[test]
 fn missing_address_is_traced_to_the_provider() {
     let mut cluster = pending();
     cluster.services[0]["status"] =

@@ -3,6 +3,7 @@
 use crate::chain::{Chain, Diagnosis, Link, LinkName, Subject};
 use crate::facts::pods::ServiceSettings;
 use crate::facts::{ConfigMapState, PoolFacts};
+use crate::output::Level;
 use ipam::check_config_map::{Finding, Rule};
 use types::annotations::{IGNORE, LOADBALANCER_IPS};
 use types::kubernetes::{Service, ServiceType};
@@ -37,6 +38,10 @@ pub(super) fn add_service(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>, chai
         Link::ok(format!("type LoadBalancer, ports {}", short_list(ports)))
     };
     chain.add(LinkName::Service, link);
+    // 0.4.0 does not report it, and the condition has room for only one problem.
+    if let Some(message) = &service.options.misspelt_annotation {
+        chain.add(LinkName::Service, Link::new(Level::Warning, "UnknownAnnotation", &**message));
+    }
 }
 
 /// Says why no announcer is meant to serve the Service; `None` if one is.

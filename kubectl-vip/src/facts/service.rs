@@ -9,8 +9,8 @@ use std::net::IpAddr;
 use types::address::{AddressRequest, AddressSource};
 use types::annotations::FIELD_MANAGER;
 use types::kubernetes::{Protocol, Service};
+use types::ready::READY;
 
-const READY: &str = "kube-vip.io/Ready";
 /// The reasons of a true condition that are no warning.
 const GOOD_REASONS: [&str; 2] = ["Announced", "Allocated"];
 
