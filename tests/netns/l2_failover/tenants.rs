@@ -115,7 +115,7 @@ async fn tenant_cannot_move_vips_write_leases_or_take_cluster_addresses() -> Res
         guest.now().await?.status.and_then(|status| status.conditions).unwrap_or_default();
     assert_eq!(
         conditions.iter().map(|condition| condition.type_.as_str()).collect::<Vec<_>>(),
-        ["kube-vip.io/SharedAddress"]
+        ["kube-vip.io/SharedAddress", "kube-vip.io/Ready"]
     );
     assert_eq!([reported(&web.now().await?), reported(&guest.now().await?)], [[vip], [vip]]);
     assert_eq!(leases.get("kube-scheduler").await?, scheduler);
