@@ -1,13 +1,13 @@
 //! Requests to the API server, and through it to pods. Each has a limit of time and size.
 
 use crate::args::Args;
+use crate::kubeconfig;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Bytes;
 use hyper::header::{ACCEPT, CONTENT_TYPE};
 use hyper::{Method, Request, StatusCode};
 use kube::Client;
 use kube::client::Body;
-use kube::config::Kubeconfig;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -209,12 +209,11 @@ fn error_of(status: StatusCode, body: &[u8]) -> RequestError {
 }
 
 fn context_namespace(args: &Args<'_>) -> Option<String> {
-    let read =
-        args.kubeconfigs.explicit.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from);
-    let Ok(kubeconfig) = read else { return pod_namespace() };
-    let name = args.kubeconfigs.context.clone().or(kubeconfig.current_context)?;
-    let named = kubeconfig.contexts.into_iter().find(|context| context.name == name)?;
-    named.context?.namespace.filter(|namespace| !namespace.is_empty())
+    let files = kubeconfig::read_all(args.kubeconfigs.explicit.as_deref());
+    if files.is_empty() {
+        return pod_namespace();
+    }
+    kubeconfig::namespace_of(&files, args.kubeconfigs.context.as_ref()?)
 }
 
 /// Returns the path of the objects of `resource` in `namespace`. `group` is such as `/api/v1`.

@@ -1,6 +1,7 @@
 //! The command line: kubectl's usual flags, and those of each command.
 
 use crate::PROGRAM_NAME;
+use crate::kubeconfig;
 use cloud_provider::commands::{self as provider, COMMANDS};
 use shared::cli::{OUTPUT_FLAG, OutputFormat};
 use shared::kube_client::KubeClientOptions;
@@ -288,9 +289,12 @@ fn split_off_kubectl_flags(arguments: &[String]) -> (Vec<String>, Vec<String>) {
 fn kubeconfigs(parsed: &mut ParsedSettings, environment: &[(String, String)]) -> KubeClientOptions {
     let in_home = std::env::home_dir().map(|home| home.join(".kube/config"));
     let has_variable = environment.iter().any(|(name, it)| name == "KUBECONFIG" && !it.is_empty());
+    let explicit: Option<std::path::PathBuf> = parsed.configured(&KUBECONFIG);
+    // The client follows changes of the files. A drill must undo its cordon in the cluster where it began.
+    let current = || kubeconfig::current_context(&kubeconfig::read_all(explicit.as_deref()));
     KubeClientOptions {
-        explicit: parsed.configured(&KUBECONFIG),
-        context: parsed.configured(&CONTEXT),
+        context: parsed.configured(&CONTEXT).or_else(current),
+        explicit,
         // In a pod kubectl, too, takes the service account only if there is no kubeconfig.
         ignore_service_account: has_variable || in_home.as_ref().is_some_and(|file| file.exists()),
         defaults: in_home.into_iter().collect(),

@@ -272,7 +272,10 @@ impl<'a> Diagnosis<'a> {
         add_findings_of_doctor(service, &mut chain);
         let problem = service.condition.as_ref().filter(|it| !it.is_good()).map(link_of_condition);
         let (early, late) = match problem {
-            Some((name, link)) if name < LinkName::Owner => (Some((name, link)), None),
+            // `status` reads no endpoints, and would blame the owner or the routes for their lack.
+            Some((name, link)) if name < LinkName::Owner || name == LinkName::Endpoints => {
+                (Some((name, link)), None)
+            }
             other => (None, other),
         };
         early.into_iter().for_each(|(name, link)| chain.add(name, link));

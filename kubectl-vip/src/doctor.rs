@@ -112,8 +112,12 @@ pub(crate) async fn examine(args: &Args<'_>, pod: &Pod) -> Result<Vec<DoctorFind
     let (stdout, stderr) = outputs.map_err(|_| format!("no response within {limit:?}"))?;
     // The exit status says only whether there are failures.
     let answer = serde_json::from_slice::<Answer>(&stdout).map_err(|error| {
-        let said =
-            String::from_utf8_lossy(&stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+        let said = String::from_utf8_lossy(&stderr);
+        // The URL of the request has the flags of the pod, which may include a password.
+        let words = said
+            .split_whitespace()
+            .map(|word| if word.contains("command=") { "URL" } else { word });
+        let said = words.collect::<Vec<_>>().join(" ");
         let said = said.replace(&*pod.key.name, "POD");
         if said.is_empty() { format!("unexpected answer: {error}") } else { said }
     })?;

@@ -99,6 +99,10 @@ pub(crate) async fn run(args: &Args<'_>, options: &DrillOptions) -> Result<ExitC
         let limit = options.timeout.unwrap_or(WATCH_TIMEOUT);
         return Ok(measure(&api, &plan, clients, limit, &mut interrupts).await.print(args));
     };
+    // The user may have taken a long time to answer.
+    if current_owner(&api, &plan).await.is_some_and(|owner| owner != node) {
+        return Err(format!("{node} no longer has the address; nothing was changed"));
+    }
     // Not cancelled by a signal: the request could take effect after the one that undoes it.
     let outcome = match cordon::cordon(&api, node).await {
         Ok(()) => {
@@ -146,19 +150,23 @@ async fn measure(
     interrupts: &mut Interrupts,
 ) -> Outcome {
     let mut new_owner = None;
+    // The cluster still names the same owner, so a failed connection was only a lost packet.
+    let mut is_unmoved = false;
     let started = Instant::now();
     let until_settled = async {
         let mut moved_at = None;
         loop {
             if new_owner.is_none() {
                 let owner = tokio::time::timeout(POLL_TIMEOUT, current_owner(api, plan)).await;
-                new_owner = owner.ok().flatten().filter(|it| Some(it) != plan.owner.as_ref());
+                let owner = owner.ok().flatten();
+                is_unmoved = owner.is_some() && owner == plan.owner;
+                new_owner = owner.filter(|_| !is_unmoved);
                 moved_at = new_owner.as_ref().map(|_| Instant::now());
             }
             // Without an owner, or without the API server, only the clients notice a failover.
             let is_over = match moved_at {
                 Some(at) => at.elapsed() >= SURVIVAL_TIME,
-                None => plan.ends_after_gap && clients.summary().failed > 0,
+                None => plan.ends_after_gap && !is_unmoved && clients.summary().failed > 0,
             };
             let is_late = started.elapsed() >= limit && moved_at.is_none_or(|_| is_over);
             if (is_over && clients.is_steady_for(SURVIVAL_TIME)) || is_late {
@@ -173,7 +181,7 @@ async fn measure(
     };
     let new_connections = clients.summary();
     let has_failed_over =
-        new_owner.is_some() || (plan.ends_after_gap && new_connections.failed > 0);
+        new_owner.is_some() || (plan.ends_after_gap && !is_unmoved && new_connections.failed > 0);
     Outcome {
         ok: has_failed_over
             && new_connections.answers_again

@@ -129,7 +129,16 @@ async fn connect(address: SocketAddr, is_whole: bool) -> Connection {
 
 impl Explanation {
     pub(crate) fn new(facts: &Facts, service: &ServiceFacts) -> Self {
-        let chain = Diagnosis::new(facts).chain(service);
+        let mut chain = Diagnosis::new(facts).chain(service);
+        // It has an address from elsewhere, so the advice to create it again would break it.
+        if chain.is_left_alone
+            && let Some(link) = chain.links.get_mut(&LinkName::Service)
+            && link.reason == "WrongClass"
+        {
+            link.level = Level::Skipped;
+            "another load balancer serves its class, and kube-vip leaves it alone"
+                .clone_into(&mut link.message);
+        }
         let first_broken_link = chain.first_broken().map(|(name, _)| name);
         let silences = facts.announcers().flat_map(|it| facts.silences_of(it));
         Self {

@@ -149,7 +149,8 @@ pub(crate) async fn list_workloads(api: &Api) -> Result<Vec<Workload>, RequestEr
         api.list::<PodObject>("/api/v1/pods", PART_OF_KUBE_VIP),
         api.list::<PodObject>(&in_system, UNLABELLED_STATIC_PODS),
     );
-    let found = labelled.is_ok();
+    let failure = labelled.as_ref().err().cloned();
+    let found = failure.is_none();
     let mut pods: Vec<Pod> = labelled.into_iter().flatten().filter_map(Pod::new).collect();
     let has = |is_announcer| pods.iter().any(|pod| pod.container.is_announcer == is_announcer);
     let others = if has(true) && has(false) {
@@ -163,7 +164,11 @@ pub(crate) async fn list_workloads(api: &Api) -> Result<Vec<Workload>, RequestEr
         Err(error) if pods.is_empty() => return Err(error),
         Err(_) => {}
     }
-    Ok(Workload::all(pods))
+    match failure {
+        // It may be installed in a namespace that could not be read.
+        Some(error) if pods.is_empty() => Err(error),
+        _ => Ok(Workload::all(pods)),
+    }
 }
 
 /// What the cloud provider reads, but for Services and Nodes.

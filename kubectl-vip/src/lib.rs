@@ -15,6 +15,7 @@ mod explain;
 mod facts;
 mod gather;
 mod help;
+mod kubeconfig;
 mod output;
 mod status;
 #[cfg(test)]

@@ -311,3 +311,29 @@ fn few_of_many_nodes_are_asked_the_owner_first_and_no_lost_one() {
     facts.services[0].condition = None;
     assert_eq!(questions(&facts, false).iter().filter(|question| question.status).count(), 2);
 }
+
+#[test]
+fn routed_service_without_pods_is_not_blamed_on_its_peers() {
+    let bgp = [("bgp_enable", "true"), ("vip_arp", "false")];
+    let mut cluster = Cluster::healthy();
+    cluster.pods[0] = announcer("n1", &bgp);
+    cluster.pods[1] = announcer("n2", &bgp);
+    let established = json!({"peers": [{"peer": "192.0.2.1", "state": "Established"}]});
+    cluster.answers = ["n1", "n2"].map(|node| (node, Value::Null, established.clone())).into();
+    cluster.services[0]["metadata"]["annotations"] = json!({LOADBALANCER_IPS: ADDRESS});
+    cluster.services[0]["status"]["conditions"] = condition("False", "NoEndpoints", "no endpoints");
+    let mut facts = cluster.facts();
+    facts.endpoints.clear();
+    assert_cause(&facts, LinkName::Endpoints, "NoEndpoints", "no endpoints");
+}
+
+#[test]
+fn working_service_of_another_class_gets_no_advice() {
+    let mut cluster = pending();
+    cluster.services[0]["spec"]["loadBalancerClass"] = json!("example.org/other");
+    cluster.services[0]["status"] = json!({"loadBalancer": {"ingress": [{"ip": "198.51.100.1"}]}});
+    let facts = cluster.facts();
+    let text = explained(&facts);
+    assert!(Explanation::new(&facts, &facts.services[0]).is_well(), "{text}");
+    assert!(text.contains("another load balancer") && !text.contains("delete"), "{text}");
+}

@@ -58,7 +58,8 @@ fn not_served(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>) -> Option<Link> 
         let is_marked = subject.facts.condition.is_some() || service.options.vip_host.is_some();
         let has_our_class = by_default.serves_class(class)
             || diagnosis.facts.provider.all_classes.contains(&service.load_balancer_class);
-        let is_served_by_other = !service.ingress.is_empty() && subject.addresses.is_empty();
+        let is_served_by_other =
+            !service.ingress.is_empty() || !subject.facts.host_names.is_empty();
         if is_marked || service.is_managed || (has_our_class && !is_served_by_other) {
             return None;
         }

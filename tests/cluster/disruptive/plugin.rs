@@ -65,7 +65,12 @@ async fn drill_measures_a_cordon_and_always_undoes_it() -> Result<()> {
     let scene = ClusterScenario::set(&cluster, "drill", POOL).await?;
     let owner = await_whole_chain(&cluster, &scene).await?;
     let unanswered = run(plugin(&scene, "drill web")?).await?;
-    for words in ["198.18.0.146 ", &format!("kubectl uncordon {owner}"), "nothing was changed"] {
+    for words in [
+        "198.18.0.146 ",
+        "kubectl --context=",
+        &format!(" uncordon {owner}"),
+        "nothing was changed",
+    ] {
         ensure!(unanswered.stderr.contains(words), "{unanswered:?}");
     }
 
