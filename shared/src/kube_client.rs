@@ -135,6 +135,13 @@ fn build_connection(
     }
 }
 
+/// Returns whether a client with `options` has the rights of the pod's service account.
+#[must_use]
+pub fn uses_service_account(options: &KubeClientOptions) -> bool {
+    let source = select_source(options, &ClusterEnvironment::from_env());
+    matches!(source, Ok(CredentialSource::ServiceAccount(..)))
+}
+
 /// Namespace of the pod; `None` outside of a pod.
 #[must_use]
 pub fn pod_namespace() -> Option<String> {

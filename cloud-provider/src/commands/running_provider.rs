@@ -14,8 +14,8 @@ use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::{Api, Client};
 use serde_json::Value;
 use shared::cli::print_stderr;
-use shared::kube_client::connect;
 use shared::kube_client::metrics::ApiRequestMetrics;
+use shared::kube_client::{connect, uses_service_account};
 use types::settings::ParsedSettings;
 
 /// The label of all objects of the manifests and the charts, since the first release.
@@ -136,6 +136,11 @@ pub(super) async fn adopt_settings(
     options: &mut ClusterOptions,
     invocation: Invocation<'_>,
 ) -> Result<(), ClusterReadError> {
+    // In the provider's pod the settings are right as they are, and its role lists no workloads.
+    let is_provider = invocation.program == PROGRAM_NAME;
+    if is_provider && uses_service_account(&options.kubeconfigs) {
+        return Ok(());
+    }
     let connection = connect(&options.kubeconfigs, &ApiRequestMetrics::default()).await?;
     let listed = match list_workloads(&connection.client).await {
         Err(ListError::NoResponse(why)) => return Err(ClusterReadError::NoResponse(why)),
@@ -151,11 +156,9 @@ pub(super) async fn adopt_settings(
         *options = completed;
         return Ok(());
     }
-    // The provider's own program also runs in its pod. There the settings are right as they are,
-    // and the role lists no workloads.
-    let may_be_in_pod = invocation.program == PROGRAM_NAME;
+    // The provider may also run outside the cluster, as a service of a host.
     let [_, name] = CONFIG_MAP_SETTINGS;
-    if !may_be_in_pod && !options.given_variables.contains_key(name.variable) {
+    if !is_provider && !options.given_variables.contains_key(name.variable) {
         let why = listed.err().unwrap_or_else(|| "no cloud provider was found".to_owned());
         print_stderr(&format!("using the default ConfigMap {}: {why}", options.pools));
     }
