@@ -196,7 +196,7 @@ async fn await_doctor_warning(cluster: &Cluster, node: &str, check: &str) -> Res
         let doctor =
             kubectl(&["-n", SYSTEM, "exec", &pod, "--", "/kube-vip", "doctor", "-o", "json"]);
         let report: Value = serde_json::from_str(&run(doctor).await?.stdout)?;
-        let findings = report["findings"].as_array().context("no findings")?;
+        let findings = report.get("findings").and_then(Value::as_array).context("no findings")?;
         let is_wanted =
             |finding: &Value| finding["check"] == check && finding["level"] == "warning";
         ensure!(findings.iter().any(is_wanted), "{report}");
