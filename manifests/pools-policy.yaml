@@ -50,7 +50,7 @@ spec:
   # or a block scalar, and those in which a range or a CIDR may go on in the next line.
   - name: values
     expression: >-
-      variables.fields.map(fields, fields.filter(it, it[1] in ['addresses', 'address', 'announce', 'gateway']
+      variables.fields.map(fields, fields.filter(it, it[1] in ['addresses', 'address', 'announce', 'gateway', 'kubeproxymode']
       && !it[3].matches(r'[&!|>#\\]|[^ -~\n]|[-/] *\n|\n */'))
       .map(it, [it[0], it[1], it[3].findAll(r"""[^][{}"',\s-][^][{}"',\n]*""").map(item, item.trim()).join(',')]))
   # For each key that names a pool: itself, and its elements without blanks. A value of 100,000 letters takes a second or
@@ -59,7 +59,7 @@ spec:
     expression: >-
       (variables.changed.filter(key, key.startsWith('cidr-') && key != 'cidr-' || key.startsWith('range-') && key != 'range-')
       .filter(key, size(object.data[key]) <= 100000).map(key, [string(key), string(object.data[key])])
-      + variables.values.map(values, values.filter(it, it[1] == 'addresses')).filter(found, size(found) > 0)
+      + variables.values.map(values, values.filter(it, it[1] == 'addresses' && it[2].lowerAscii() != 'nodes')).filter(found, size(found) > 0)
       .map(found, [found[0][0], found[0][2]]))
       .map(pool, {'key': [pool[0]], 'elements': pool[1].split(',')
       .map(element, element.split('-').map(part, part.split('/').map(word, word.trim()).join('/')).join('-'))
@@ -136,7 +136,7 @@ spec:
   - name: poolFields
     expression: >-
       ['addresses', 'auto-assign', 'namespaces', 'services', 'priority', 'announce', 'nodes', 'preferred-nodes', 'interface',
-      'vlan', 'gateway', 'peers', 'communities', 'local-preference', 'aggregation', 'aggregation-v6']
+      'vlan', 'gateway', 'peers', 'communities', 'local-preference', 'aggregation', 'aggregation-v6', 'ports', 'kube-proxy-mode']
   - name: peerFields
     expression: >-
       ['address', 'interface', 'as', 'local-as', 'nodes', 'source', 'router-id', 'port', 'hold-time', 'keepalive',
@@ -153,6 +153,11 @@ spec:
     expression: >-
       variables.values.map(values, values.filter(it, it[1] == 'announce' && !(it[2].lowerAscii() in ['layer2', 'bgp', 'both', 'none']))
       .map(it, it[0] + ': announce: ' + strings.quote(it[2])).join(', ')).filter(said, said != '')
+  - name: unsafeNodePools   # the field may be there with a value that is not judged
+    expression: >-
+      variables.values.filter(values, values.exists(it, it[1] == 'addresses' && it[2].lowerAscii() == 'nodes')
+      && (values.exists(it, it[1] == 'kubeproxymode' && !(it[2].lowerAscii() in ['iptables', 'nftables', 'none']))
+      || !object.data[values[0][0]].matches('(?i)mode'))).map(values, values[0][0])
   - name: malformedGateways
     expression: >-
       variables.values.map(values, values.filter(it, it[1] == 'gateway' && !it[2].matches(r'^([ ,]*[0-9a-fA-F.:]+/[0-9]+)+$'))
@@ -175,6 +180,9 @@ spec:
     message: a pool has an unknown mode in announce; write layer2, bgp, both or none
     messageExpression: >-
       variables.unknownModes.join(', ') + ' is not one of layer2, bgp, both, none'
+  - expression: size(variables.unsafeNodePools) == 0
+    messageExpression: >-
+      variables.unsafeNodePools.join(', ') + ' has the addresses of nodes, and needs kube-proxy-mode: iptables, nftables or none'
   - expression: size(variables.malformedGateways) == 0
     message: the gateway of a pool cannot be read; write for example 192.0.2.1/24
     messageExpression: >-

@@ -4,6 +4,7 @@ use crate::config::{DaemonConfig, Mode};
 use crate::context::Context;
 use crate::daemon::Daemon;
 use crate::k8s::cluster_id::ClusterIdTask;
+use crate::k8s::control_plane_lease::ControlPlaneLease;
 use crate::k8s::node_labels::run_node_labeler;
 use crate::k8s::node_name::correct_node_name;
 use crate::k8s::nodes::{NodeNeeds, NodeScope};
@@ -61,6 +62,13 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         WatchOutputs { events_tx: context.events_tx.clone(), view: context.view.clone() },
     ) {
         daemon.spawn(name, watch);
+    }
+    if let Some(lease) = ControlPlaneLease::new(config)
+        && config.control_plane_sharing.is_some()
+    {
+        let is_needed_rx = daemon.watch_plan_part(|plan, _| plan.follows_control_plane_lease);
+        let reader = lease.follow(client.clone(), is_needed_rx, context.events_tx.clone());
+        daemon.spawn("Lease of the control plane", reader);
     }
     daemon.spawn(
         "heard nodes",

@@ -23,13 +23,13 @@ use crate::config::cloud::{CloudConfig, CloudFiles, CloudMode};
 use crate::config::control_plane::{
     ControlPlaneHealthCheck, DETECT_CONTROL_PLANE, HEALTH_CHECK_URL,
 };
-use crate::config::election::LeaseNamespace;
+use crate::config::election::{LeaseNames, LeaseNamespace};
 use crate::config::file::{ConfigFile, FileFormat};
 use crate::config::flags::{DAEMON_FLAGS, DRY_RUN};
 use crate::config::options::{SETTINGS, STANDALONE_SETTINGS};
 use crate::config::process::{
-    CONFIG_FILE, HEALTH_CHECK_PORT, HTTP_ADDRESS, KUBECONFIG, KUBERNETES_ADDRESS, LOG_LEVEL,
-    NODE_NAME,
+    CONFIG_FILE, HEALTH_CHECK_PORT, HTTP_ADDRESS, KUBECONFIG, KUBERNETES_ADDRESS, LOG_AS_JSON,
+    LOG_LEVEL, LOG_TIMESTAMP_FORMAT, NODE_NAME,
 };
 use crate::config::services::{ROUTE_PROTOCOL, ROUTING_TABLE, SERVICE_NAMESPACE};
 use crate::config::standalone::StandaloneConfig;
@@ -43,7 +43,6 @@ use announcer_core::election::options::{
     HELLO_KEY_FILE, LEADER_ELECTION, LOSE_LEADERSHIP, LOSE_LEADERSHIP_TIMEOUT,
 };
 use announcer_core::health::options::HEALTH_CHECK_CA_FILE;
-use announcer_core::leases::options::SERVICES_LEASE_NAME;
 use announcer_core::model::config::{
     ArpInterval, BgpConfig, BgpDefaults, Config, ElectionConfig, HelloConfig, OwnershipMode,
     UnusableMode,
@@ -58,13 +57,13 @@ use shared::cli::{OUTPUT_FLAG, OutputFormat};
 use shared::cloud_client::secrets::read_bytes;
 use shared::kube_client::local_api_server::HealthClient;
 use shared::kube_client::{KubeClientOptions, ServerOverrides};
-use shared::log::LogLevel;
+use shared::log::{LogFormat, LogLevel};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use types::hash::hash64;
-use types::kubernetes::NodeName;
+use types::kubernetes::{NodeName, Protocol, ServicePort};
 use types::settings::{ParsedSettings, Setting, SettingSource, ValueKind, unknown_variables};
 
 /// kubeadm's kubeconfig, which is mounted into a static pod.
@@ -125,6 +124,8 @@ pub struct DaemonConfig {
     pub cloud: CloudConfig,
     /// Log level.
     pub log_level: LogLevel,
+    /// Form of the log lines.
+    pub log_format: LogFormat,
     /// Warnings to log at start.
     pub warnings: Vec<String>,
 }
@@ -153,6 +154,18 @@ impl DaemonConfig {
     /// Returns whether the process has a load balancer, or may get one by a reload. It follows its file then.
     pub(crate) const fn runs_balancer(&self) -> bool {
         matches!(self.mode, Mode::Standalone(_)) || !self.load_balancers.is_empty()
+    }
+
+    /// Returns the ports that this process listens on or checks. No Service may take them on the
+    /// control-plane address.
+    pub(crate) fn used_ports(&self) -> BTreeSet<ServicePort> {
+        let mut tcp = self.health_check_ports.clone();
+        tcp.extend(self.planner.control_plane.iter().map(|control_plane| control_plane.port));
+        tcp.extend(self.health_check.iter().map(|check| check.url.port()));
+        tcp.extend(self.load_balancers.iter().map(|balancer| balancer.frontend.port));
+        tcp.extend(self.http_address.iter().chain(&self.probes_address).map(SocketAddr::port));
+        let hellos = ServicePort { protocol: Protocol::Udp, port: self.hello.port };
+        tcp.into_iter().map(ServicePort::tcp).chain([hellos]).collect()
     }
 
     /// Returns how long the kernel answers for a process that has stopped sending hellos.
@@ -424,7 +437,6 @@ fn build_config(
     let node_name = local_peer.map_or_else(|| node_name(options, env), |peer| peer.id.clone());
     let interface = options.configured(&INTERFACE);
     let namespace = LeaseNamespace::from_options(options, env);
-    let services_lease = options.get(&SERVICES_LEASE_NAME).in_namespace(namespace.name());
     let (control_plane, dns_mode) = control_plane::config(
         options,
         &namespace,
@@ -438,21 +450,12 @@ fn build_config(
         options.warnings.push(message);
     }
     let control_plane = control_plane.filter(|_| modes.unsupported.is_none());
-    // The election uses the Services Lease, or the control-plane Lease where Services are off.
-    let control_plane_only = control_plane.as_ref().filter(|_| !services);
-    let lease =
-        control_plane_only.map_or_else(|| services_lease.clone(), |config| config.lease.clone());
+    let leases = LeaseNames::new(options, &namespace, services, control_plane.as_ref());
     let port = control_plane.as_ref().map(|config| config.port);
-    if services && control_plane.as_ref().is_some_and(|config| config.lease == services_lease) {
-        let message = format!(
-            "servicesLeaseName (svc_leasename): {services_lease} is already the control-plane Lease; use another name"
-        );
-        options.errors.push(message);
-    }
     let log_level = options.get(&LOG_LEVEL);
     let instance = if services { "svc" } else { "cp" };
     let hello = election::hello_config(options, node_name.clone(), instance);
-    let config = services::config(options, node_name.clone(), interface, services_lease);
+    let config = services::config(options, node_name.clone(), interface, leases.services);
     let ownership_mode = modes.ownership_mode(config.ownership_mode);
     let both_on_one_lease = services
         && ownership_mode != OwnershipMode::AllNodes
@@ -467,8 +470,10 @@ fn build_config(
     let http_address = http_address(options);
     let lease_settings = election::lease_settings(options, node_name.0.clone());
     let load_balancers = balancer::config(options, control_plane.as_ref(), standalone.as_ref());
-    DaemonConfig {
+    let has_common_lease = leases.shared_legacy.is_some();
+    let mut daemon_config = DaemonConfig {
         planner: Config {
+            other_control_plane_lease: leases.other_control_plane,
             arp: modes.arp,
             unsupported_mode: modes.unsupported,
             routed_by_cloud: modes.cloud,
@@ -483,7 +488,11 @@ fn build_config(
             hellos: hello.interval.is_some(),
             ..config
         },
-        election: ElectionConfig { lease, settings: lease_settings },
+        election: ElectionConfig {
+            lease: leases.election,
+            shared_legacy_lease: leases.shared_legacy,
+            settings: lease_settings,
+        },
         has_node_name: options.text(&NODE_NAME).is_some(),
         leader_election: modes.leader_election,
         lease_namespace: namespace,
@@ -505,8 +514,18 @@ fn build_config(
         load_balancers,
         cloud,
         log_level,
-        warnings: without_repeats(std::mem::take(&mut options.warnings)),
-    }
+        log_format: log_format(options),
+        warnings: Vec::new(),
+    };
+    daemon_config.planner.control_plane_sharing =
+        services::control_plane_sharing(options, has_common_lease, daemon_config.used_ports());
+    daemon_config.warnings = without_repeats(std::mem::take(&mut options.warnings));
+    daemon_config
+}
+
+fn log_format(options: &mut ParsedSettings) -> LogFormat {
+    let timestamp = options.get(&LOG_TIMESTAMP_FORMAT);
+    LogFormat { is_json: options.configured(&LOG_AS_JSON), timestamp }
 }
 
 /// Options that several parts read report the same fault several times.

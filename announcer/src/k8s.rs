@@ -1,6 +1,7 @@
 //! Reads from and writes to the API server.
 
 pub mod cluster_id;
+pub(crate) mod control_plane_lease;
 pub mod node_labels;
 pub mod node_name;
 pub mod nodes;

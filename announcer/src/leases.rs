@@ -40,8 +40,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch, watch as latest};
-use types::annotations::{CONTROL_PLANE_ADDRESS, EPOCH, OWNED, RENEWED};
-use types::kubernetes::ObjectKey;
+use types::annotations::{CONTROL_PLANE_ADDRESS, CONTROL_PLANE_PORTS, EPOCH, OWNED, RENEWED};
+use types::kubernetes::{ObjectKey, format_port_list};
 use types::leader_election::HolderUpdate;
 use types::state_machine::StateMachine;
 
@@ -88,11 +88,14 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         cluster_id_rx: context.cluster_id.subscribe(),
         shutdown_rx: daemon.stop_signal(TASK),
     };
-    let annotations =
-        config.control_plane.as_ref().map(|control_plane| control_plane.lease_annotations.clone());
+    let configured = config.control_plane.as_ref().map(|it| it.lease_annotations.clone());
+    let mut annotations = configured.unwrap_or_default();
+    // The process that announces Services may have other settings.
+    annotations
+        .insert(CONTROL_PLANE_PORTS.to_owned(), format_port_list(&context.config.used_ports()));
     let settings = LeaseSyncConfig {
         election: context.config.election.clone(),
-        control_plane_annotations: annotations.unwrap_or_default(),
+        control_plane_annotations: annotations,
     };
     let (client, records_tx) = (cluster.client.clone(), context.records.clone());
     daemon

@@ -132,7 +132,11 @@ async fn run_daemon(arguments: Vec<String>, env: Environment) -> ExitCode {
         Ok(daemon_config) => daemon_config,
         Err(error) => return exit_with_usage_error(&error),
     };
-    shared::log::start(daemon_config.log_level, shared::log::LogRateLimit::Limited);
+    shared::log::start(
+        daemon_config.log_level,
+        daemon_config.log_format,
+        shared::log::LogRateLimit::Limited,
+    );
     tracing::info!(version = env!("CARGO_PKG_VERSION"), "starting kube-vip");
     daemon_config.warnings.iter().for_each(|warning| shared::log::warn_unlimited(warning));
     if daemon_config.hello_key.is_none()

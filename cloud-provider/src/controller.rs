@@ -12,6 +12,7 @@ use crate::config::Config;
 use crate::config_map_reporter::ConfigMapReporter;
 use crate::metal::MetalDriver;
 use crate::metrics::Metrics;
+use crate::ready_pods::ReadyPodsWatch;
 use crate::ready_writer::{ReadyEvent, ReadyWriter};
 use crate::reserved_addresses::watch_reserved_addresses;
 use crate::similar_config_map;
@@ -157,6 +158,7 @@ struct Term<'a> {
     metal: Option<MetalDriver>,
     writes: PatchQueue<AddressPatch>,
     ready: ReadyWriter,
+    ready_pods: ReadyPodsWatch,
     events_tx: mpsc::WeakSender<Event>,
     service_events: EventDeduplicator,
     /// When to repeat Warnings, and the Services whose turn in the present round has not come yet.
@@ -207,6 +209,7 @@ impl<'a> Term<'a> {
             ),
             writes: PatchQueue::new(writer()).with_undo_reporter(undo_reporter),
             ready: ReadyWriter::new(client.clone(), clock, writer(), config),
+            ready_pods: ReadyPodsWatch::default(),
             events_tx,
             repeat_at: clock.now() + WARNING_REPEAT_INTERVAL,
             unrepeated: BTreeSet::new(),
@@ -263,6 +266,8 @@ impl<'a> Term<'a> {
         self.context.metrics.update_pools(&self.ipam);
         self.config_map_reporter.report_acceptance(&self.ipam);
         self.search_config_map_while_missing();
+        let services = self.ipam.services_that_follow_pods();
+        self.ready_pods.follow(services, &self.context.client, &self.events_tx);
     }
 
     fn search_config_map_while_missing(&mut self) {
@@ -278,12 +283,27 @@ impl<'a> Term<'a> {
     }
 
     fn handle_ready_event(&mut self, event: ReadyEvent) {
+        if let Some((key, error)) = event.rejected_addresses() {
+            let uid = self.ipam.uid(key).unwrap_or_default();
+            self.service_events.record_if_changed(key, Some(rejection_event(key, uid, error)));
+        }
         for key in self.ready.handle(event, &self.ipam) {
             self.ready.update(&self.ipam, &key);
             // The Event about a write that is rejected stays the current one.
             if !self.ipam.current_plan().writes.contains_key(&key) {
-                self.service_events.record_if_changed(&key, self.warning_event(&key));
+                self.record_warning(&key, self.warning_event(&key));
             }
+        }
+    }
+
+    /// Records the Warning of the Service `key` if it is new, and counts a refusal.
+    fn record_warning(&mut self, key: &ServiceKey, event: Option<EventRequest>) {
+        let is_warning = event.is_some();
+        if self.service_events.record_if_changed(key, event)
+            && is_warning
+            && let Some(refusal) = self.ipam.current_plan().refusals.get(key)
+        {
+            self.context.metrics.count_refusal(refusal.reason);
         }
     }
 
@@ -311,6 +331,9 @@ impl<'a> Term<'a> {
     /// Returns the Warning Event that the Service `key` should have.
     fn warning_event(&self, key: &ServiceKey) -> Option<EventRequest> {
         let uid = self.ipam.uid(key);
+        if self.ready.conditions.holds_back_refusal(&self.ipam, key) {
+            return None;
+        }
         if let Some(warning) = AllocationWarning::of_service(self.ipam.current_plan(), key) {
             return Some(warning.warning_event(key, uid));
         }
@@ -344,17 +367,13 @@ impl<'a> Term<'a> {
     /// Publishes the plan of one Service: its condition, its Warning Event, the refusal metric and its patch.
     fn sync_service_warning_and_patch(&mut self, key: ServiceKey, now: Time) {
         self.ready.update(&self.ipam, &key);
-        let plan = self.ipam.current_plan();
         let event = self.warning_event(&key);
         // The condition that reports a rejected write is a new version, and no reason for another Event.
         let is_still_rejected = event.is_none() && self.ready.conditions.is_rejected(&key);
-        if !is_still_rejected
-            && self.service_events.record_if_changed(&key, event)
-            && let Some(refusal) = plan.refusals.get(&key)
-        {
-            self.context.metrics.count_refusal(refusal.reason);
+        if !is_still_rejected {
+            self.record_warning(&key, event);
         }
-        let Some(write) = plan.writes.get(&key) else {
+        let Some(write) = self.ipam.current_plan().writes.get(&key) else {
             self.unqueued.remove(&key);
             self.writes.set(key, None);
             return;
@@ -387,7 +406,7 @@ impl<'a> Term<'a> {
                 tracing::debug!(%service, %change, "updated Service");
             }
             WriteResult::Rejected(error) if change.is_fencing_update() => {
-                let event = change.rejection_event(service, error);
+                let event = rejection_event(service, &change.write.uid, error);
                 self.service_events.record_if_changed(service, Some(event));
                 self.apply_event(Event::FencingRejected(service.clone()));
                 self.plan_and_queue_patches(self.context.clock.now());
@@ -405,7 +424,7 @@ impl<'a> Term<'a> {
             }
             WriteResult::Rejected(error) | WriteResult::WebhookFailed(error) => {
                 metrics.write_errors.inc();
-                let event = change.rejection_event(service, error);
+                let event = rejection_event(service, &change.write.uid, error);
                 self.ready.conditions.observe_rejection(service, &event.reason, &event.message);
                 self.ready.update(&self.ipam, service);
                 self.service_events.record_if_changed(service, Some(event));
@@ -582,19 +601,17 @@ impl AddressPatch {
     }
 }
 
-impl AddressPatch {
-    /// Returns the Warning Event for a write that the API server does not accept, such as one that breaks an admission
-    /// rule.
-    fn rejection_event(&self, service: &ServiceKey, error: &str) -> EventRequest {
-        EventRequest {
-            subject: Subject::Service { key: service.clone(), uid: self.write.uid.clone() },
-            severity: Severity::Warning,
-            reason: "UpdateRejected".to_owned(),
-            message: format!(
-                "the API server rejected an update of Service {service}: {error}. Correct the Service, or the webhook, \
-                 policy or role that is named here; the update is tried again"
-            ),
-        }
+/// Returns the Warning Event for a write that the API server does not accept, such as one that breaks an admission
+/// rule.
+fn rejection_event(service: &ServiceKey, uid: &str, error: &str) -> EventRequest {
+    EventRequest {
+        subject: Subject::Service { key: service.clone(), uid: uid.to_owned() },
+        severity: Severity::Warning,
+        reason: "UpdateRejected".to_owned(),
+        message: format!(
+            "the API server rejected an update of Service {service}: {error}. Correct the Service, or the webhook, \
+             policy or role that is named here; the update is tried again"
+        ),
     }
 }
 

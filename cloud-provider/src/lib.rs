@@ -8,6 +8,7 @@ pub mod controller;
 mod metal;
 pub mod metrics;
 mod original_provider;
+mod ready_pods;
 mod ready_writer;
 pub mod reserved_addresses;
 mod similar_config_map;

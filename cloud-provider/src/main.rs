@@ -2,6 +2,7 @@
 
 use cloud_provider::commands::help::PROGRAM;
 use cloud_provider::{app, commands, config};
+use shared::log::{LogFormat, LogRateLimit};
 use std::process::ExitCode;
 
 #[tokio::main(worker_threads = 2)]
@@ -31,7 +32,7 @@ async fn main() -> ExitCode {
         Ok(config) => config,
         Err(error) => return shared::cli::exit_with_usage_error(&error),
     };
-    shared::log::start(config.level, shared::log::LogRateLimit::Unlimited);
+    shared::log::start(config.level, LogFormat::default(), LogRateLimit::Unlimited);
     tracing::info!(version = env!("CARGO_PKG_VERSION"), "starting kube-vip-cloud-provider");
     for warning in &config.warnings {
         tracing::warn!("{warning}");

@@ -6,8 +6,9 @@ use ipam::state::IpamState;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, Client};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use shared::clock::{Clock, sleep_until};
+use shared::convert::ingress_json;
 use shared::object_metadata::read_metadata;
 use shared::service_writer::{ServicePart, ServiceWriter, WriteResult};
 use shared::tasks::AbortOnDrop;
@@ -40,15 +41,23 @@ impl VersionedPatch for ReadyPatch {
     fn merge_patch(&self) -> Value {
         let conditions = &self.0.conditions;
         let now = Timestamp::now().strftime("%FT%TZ").to_string();
+        let mut status = Map::from_iter([("conditions".to_owned(), conditions.to_json(&now))]);
+        if let Some(ingress) = &self.0.ingress {
+            let entries: Vec<_> = ingress.iter().map(ingress_json).collect();
+            status.insert("loadBalancer".to_owned(), json!({"ingress": entries}));
+        }
         json!({
             "metadata": {"annotations": {PROBLEM: conditions.problem_annotation()}},
-            "status": {"conditions": conditions.to_json(&now)},
+            "status": status,
         })
     }
 
     fn written_fields(&self) -> WrittenFields {
         let mut fields = WrittenFields::default();
         fields.insert("conditions", &self.0.conditions.ready);
+        if let Some(ingress) = &self.0.ingress {
+            fields.insert("ingress", format!("{ingress:?}"));
+        }
         fields
     }
 }
@@ -58,6 +67,20 @@ pub(crate) enum ReadyEvent {
     Response(Box<PatchOutcome<ReadyPatch>>),
     LeaseRead(Option<String>),
     Timeout,
+}
+
+impl ReadyEvent {
+    /// Returns the Service and the error if the API server has rejected the addresses of nodes.
+    pub(crate) fn rejected_addresses(&self) -> Option<(&ServiceKey, &str)> {
+        let Self::Response(outcome) = self else { return None };
+        outcome.patch.0.ingress.as_ref()?;
+        match &outcome.result {
+            WriteResult::Rejected(error) | WriteResult::WebhookFailed(error) => {
+                Some((&outcome.service, error))
+            }
+            _ => None,
+        }
+    }
 }
 
 /// The conditions of one term.
@@ -103,7 +126,9 @@ impl ReadyWriter {
     pub(crate) fn update(&mut self, ipam: &IpamState, key: &ServiceKey) {
         self.conditions.update(ipam, key, self.clock.now());
         let write = self.conditions.write(ipam, key);
-        if write.is_some() && self.patches.pending(key).is_none() {
+        // Addresses do not wait: a port that is taken back may be that of SSH.
+        let may_wait = write.as_ref().is_some_and(|write| write.ingress.is_none());
+        if may_wait && self.patches.pending(key).is_none() {
             self.unqueued.insert(key.clone());
             return;
         }
@@ -150,7 +175,8 @@ impl ReadyWriter {
         tracing::debug!(%service, ?result, "update of the condition");
         // The API server words a missing right like this, and no refusal of an admission rule.
         let is_forbidden = matches!(result, WriteResult::Rejected(error) if error.contains("cannot patch resource"));
-        if !is_forbidden {
+        // The queue tries addresses again, and the controller reports why they are rejected.
+        if !is_forbidden || outcome.patch.0.ingress.is_some() {
             return;
         }
         if !std::mem::replace(&mut self.has_logged_forbidden, true) {

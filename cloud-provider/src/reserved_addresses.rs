@@ -7,25 +7,25 @@
 
 use futures::future::join_all;
 use ipam::free_addresses::Reserver;
+use ipam::node_addresses::NodeInfo;
 use ipam::state::Event;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{ConfigMap, Node};
+use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::runtime::watcher;
-use kube::{Api, Client, Resource};
-use serde::de::DeserializeOwned;
+use kube::{Api, Client};
 use shared::clock;
-use shared::convert;
 use shared::convert::reserved_addresses::{self, ControlPlaneEndpoint};
+use shared::convert::{self, NodeObject};
 use shared::resolver::{self, Resolve, SystemResolver};
 use shared::watch::{WatchUpdate, watch_objects};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::{self, Debug};
+use std::fmt;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use types::address::Vip;
-use types::kubernetes::ObjectKey;
+use types::kubernetes::{NodeHealth, ObjectKey};
 use types::log_once::LogOnce;
 
 /// Capacity of the queue of observations; the watches block while it is full.
@@ -55,32 +55,61 @@ pub async fn watch_reserved_addresses(
 }
 
 async fn watch_nodes(client: Client, observations_tx: mpsc::Sender<Observation>) {
-    let reserver = |key: ObjectKey| Reserver::Node(key.name.to_string());
-    let all = watcher::Config::default();
-    watch_source::<Node>(
-        Source::Nodes,
-        Api::all(client),
-        all,
-        node_addresses,
-        reserver,
-        observations_tx,
-    )
-    .await;
+    let api: Api<NodeObject> = Api::all(client);
+    let mut reported = BTreeMap::new();
+    let to_observations = |update: WatchUpdate<(String, NodeInfo)>| {
+        let (name, node) = match update {
+            WatchUpdate::Applied((name, node)) => (name, Some(node)),
+            WatchUpdate::Deleted(key) => (key.name.to_string(), None),
+            WatchUpdate::Synced => {
+                return vec![Observation::NodesListed, Observation::Listed(Source::Nodes)];
+            }
+            WatchUpdate::Forbidden => return vec![Observation::Forbidden(Source::Nodes)],
+        };
+        // Each kubelet updates its Node every few minutes.
+        let before = match &node {
+            Some(node) => reported.insert(name.clone(), node.clone()),
+            None => reported.remove(&name),
+        };
+        if before == node {
+            return Vec::new();
+        }
+        let addresses = node.iter().flat_map(|node| node.addresses.iter().copied()).collect();
+        let reserved =
+            Observation::Addresses(Source::Nodes, Reserver::Node(name.clone()), addresses);
+        vec![reserved, Observation::Node(name, node)]
+    };
+    let extract = |object| Some(node_info(object));
+    watch_objects(api, watcher::Config::default(), extract, to_observations, observations_tx).await;
+}
+
+/// Returns the name of a Node, and what pools need of it.
+fn node_info(object: NodeObject) -> (String, NodeInfo) {
+    let listed = object.addresses("ExternalIP").chain(object.addresses("InternalIP"));
+    let addresses = listed.flat_map(Vip::new).collect();
+    let node = convert::convert_node(object);
+    let is_ready = node.health != NodeHealth::FAILING;
+    (node.name.0, NodeInfo { labels: node.labels, is_ready, addresses })
 }
 
 async fn watch_api_servers(client: Client, observations_tx: mpsc::Sender<Observation>) {
-    let reserver = |key: ObjectKey| Reserver::ApiServers(key.name.to_string());
+    let source = Source::ApiServers;
+    let to_observation = |update| {
+        Some(match update {
+            WatchUpdate::Applied((reserver, addresses)) => {
+                Observation::Addresses(source, reserver, addresses)
+            }
+            WatchUpdate::Deleted(key) => {
+                let reserver = Reserver::ApiServers(key.name.to_string());
+                Observation::Addresses(source, reserver, BTreeSet::new())
+            }
+            WatchUpdate::Synced => Observation::Listed(source),
+            WatchUpdate::Forbidden => Observation::Forbidden(source),
+        })
+    };
     let api = Api::namespaced(client, "default");
     let selected = watcher::Config::default().labels(API_SERVERS_SELECTOR);
-    watch_source(
-        Source::ApiServers,
-        api,
-        selected,
-        api_server_addresses,
-        reserver,
-        observations_tx,
-    )
-    .await;
+    watch_objects(api, selected, api_server_addresses, to_observation, observations_tx).await;
 }
 
 /// Watches each of `leases`, and reports them as one source.
@@ -143,39 +172,6 @@ async fn watch_control_plane_endpoint(client: Client, observations_tx: mpsc::Sen
         watch_objects(api, selected, extract, Some, watch_events_tx),
         watch_endpoint_addresses(watch_events_rx, observations_tx, SystemResolver)
     );
-}
-
-/// Watches the objects that `selected` selects. `extract` returns the owner of an object and its addresses; `reserver`
-/// returns the owner that has none any more when the object with this key is deleted.
-async fn watch_source<K>(
-    source: Source,
-    api: Api<K>,
-    selected: watcher::Config,
-    extract: fn(K) -> Option<(Reserver, BTreeSet<Vip>)>,
-    reserver: fn(ObjectKey) -> Reserver,
-    observations_tx: mpsc::Sender<Observation>,
-) where
-    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
-{
-    let to_observation = |watch_event| {
-        Some(match watch_event {
-            WatchUpdate::Applied((reserver, addresses)) => {
-                Observation::Addresses(source, reserver, addresses)
-            }
-            WatchUpdate::Deleted(key) => {
-                Observation::Addresses(source, reserver(key), BTreeSet::new())
-            }
-            WatchUpdate::Synced => Observation::Listed(source),
-            WatchUpdate::Forbidden => Observation::Forbidden(source),
-        })
-    };
-    watch_objects(api, selected, extract, to_observation, observations_tx).await;
-}
-
-/// Returns a node and its addresses.
-pub(crate) fn node_addresses(object: Node) -> Option<(Reserver, BTreeSet<Vip>)> {
-    let (name, addresses) = reserved_addresses::node_addresses(object);
-    Some((Reserver::Node(name), addresses))
 }
 
 /// Returns the API servers of an EndpointSlice and their addresses. `None`: the slice belongs to another Service.
@@ -327,12 +323,17 @@ pub(crate) enum Observation {
     Listed(Source),
     /// RBAC does not allow reading the source.
     Forbidden(Source),
+    /// A Node has changed or was deleted, for the pools that give Services the addresses of nodes.
+    Node(String, Option<NodeInfo>),
+    /// All of these were reported.
+    NodesListed,
 }
 
 impl Observation {
     const fn source(&self) -> Source {
         match self {
             Self::Addresses(source, ..) | Self::Listed(source) | Self::Forbidden(source) => *source,
+            Self::Node(..) | Self::NodesListed => Source::Nodes,
         }
     }
 }
@@ -360,6 +361,8 @@ impl ReservedAddresses {
             Observation::Addresses(_, reserver, addresses) => {
                 self.set_addresses(reserver, addresses)
             }
+            Observation::Node(name, node) => Some(Event::NodeChanged(name, node)),
+            Observation::NodesListed => Some(Event::NodesSynced),
             Observation::Listed(source) => self.mark_listed(source),
             Observation::Forbidden(source) => {
                 if self.forbidden.insert(source) {

@@ -62,7 +62,7 @@ impl LinkName {
             "StaticInvalid" | "StaticConflict" | "NotAllowed" | "CloudRequestFailed"
             | "RequestNotMet" | "AddressConflict" | "AddressInvalid" | "AddressTaken"
             | "AddressShared" | "AwaitsDHCP" | "DHCPRefused" | "NameNotResolved" => Self::Address,
-            "NodeUnknown" | "InterfaceIgnored" => Self::Candidates,
+            "NodeUnknown" | "InterfaceIgnored" | "NoNodes" => Self::Candidates,
             "OutsideSubnets"
             | "NoBGPPeer"
             | "RouteIgnored"
@@ -214,6 +214,13 @@ struct Subject<'a> {
     waiting: Option<&'a WaitingService>,
 }
 
+impl Subject<'_> {
+    /// Returns whether the controller of its class chooses its addresses, and writes its status.
+    fn is_followed(&self) -> bool {
+        self.announcers.iter().any(|(_, settings)| settings.follows(&self.facts.service))
+    }
+}
+
 impl<'a> Diagnosis<'a> {
     pub(crate) fn new(facts: &'a Facts) -> Self {
         let health = |workload: &'a Workload| {
@@ -292,7 +299,9 @@ impl<'a> Diagnosis<'a> {
             self.announcers.iter().filter(|(_, settings)| settings.serves(service)).collect();
         let mut addresses = facts.addresses();
         // Then kube-vip announces what another controller writes into the status.
-        if addresses.is_empty() && announcers.iter().any(|(_, settings)| !settings.writes_status) {
+        if addresses.is_empty() && announcers.iter().any(|(_, settings)| !settings.writes_status)
+            || announcers.iter().any(|(_, settings)| settings.follows(service))
+        {
             addresses = facts.published();
         }
         let pools = &self.facts.pools.pools;
@@ -301,6 +310,10 @@ impl<'a> Diagnosis<'a> {
             Some(named) => named.as_ref().ok(),
             None => pools.containing(vip).next(),
         });
+        let pool = match service.node_pool() {
+            Some(record) => pools.named(&record.pool).and_then(|pool| pool.as_ref().ok()),
+            None => pool,
+        };
         let waiting = self.waiting.get(&(&*service.key.namespace, &*service.key.name)).copied();
         // Without a provider nobody refuses an address that the user has chosen.
         let waiting = waiting.filter(|_| addresses.is_empty() || self.has_provider());

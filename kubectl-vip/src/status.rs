@@ -157,8 +157,13 @@ fn announcer_rows(facts: &Facts) -> Vec<Row> {
     if !rows.is_empty() {
         return rows;
     }
+    let pools = || facts.pools.pools.valid();
+    let has_only_node_pools = pools().next().is_some() && pools().all(|it| it.node_pool.is_some());
     vec![match &facts.announcer_leader {
         Some(leader) => (Level::Unknown, format!("no pod was found, but {leader} holds its Lease")),
+        None if has_only_node_pools => {
+            (Level::Skipped, "not installed: the addresses of nodes need none".to_owned())
+        }
         None => (Level::Fails, "no pod was found: apply manifests/announcer.yaml".to_owned()),
     }]
 }
@@ -219,7 +224,11 @@ fn pool_rows(facts: &Facts) -> Vec<Row> {
         (Level::Ok, format!("{key}: {usage}{how}"))
     };
     let pools = facts.pools.report.iter().flat_map(|report| &report.pools);
-    pools.filter(|pool| pool.shadowed_by.is_none()).map(row).collect()
+    let node_pools = facts.pools.report.iter().flat_map(|report| &report.node_pools).map(|it| {
+        let (ports, services) = (short_list(&it.ports), count(it.services.len(), "Service"));
+        (Level::Ok, format!("{}: the addresses of nodes, ports {ports}; {services}", it.pool))
+    });
+    pools.filter(|pool| pool.shadowed_by.is_none()).map(row).chain(node_pools).collect()
 }
 
 /// Says `text`, unless the pods that would know cannot be listed.

@@ -14,17 +14,18 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource;
 use kube::core::ClusterResourceScope;
 use serde::Deserialize;
+use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use types::address::Family;
+use types::address::{Family, Vip};
 use types::allocation::AllocationOptions;
 use types::annotations::{
-    ALLOCATION, CLEANUP_FINALIZER, DSR, EXCLUDE_NODE_LABEL, FENCE, FLUSH_CONNTRACK,
-    FORCE_PER_SERVICE_ELECTION, HAS_IP_LABEL, IGNORE, IGNORE_SERVICE_SECURITY, IMPLEMENTATION,
-    IMPLEMENTATION_LABEL, LEASE_NAME, LOADBALANCER_IPS, METAL_FACILITY, METAL_METRO,
-    METALLB_DISABLED_POOL, METALLB_POOL, PROBLEM, SERVICE_INTERFACE, SERVICE_PROVIDED_LABEL,
-    SERVICE_VLAN, VIP_HOST, WITHOUT_ENDPOINTS,
+    ALLOCATION, CILIUM_PROXY_LABELS, CLEANUP_FINALIZER, DSR, EXCLUDE_NODE_LABEL, FENCE,
+    FLUSH_CONNTRACK, FORCE_PER_SERVICE_ELECTION, HAS_IP_LABEL, IGNORE, IGNORE_SERVICE_SECURITY,
+    IMPLEMENTATION, IMPLEMENTATION_LABEL, LEASE_NAME, LOADBALANCER_IPS, METAL_FACILITY,
+    METAL_METRO, METALLB_DISABLED_POOL, METALLB_POOL, PROBLEM, SERVICE_INTERFACE,
+    SERVICE_PROVIDED_LABEL, SERVICE_VLAN, VIP_HOST, WITHOUT_ENDPOINTS,
 };
 use types::bgp::service_annotations::ServiceBgpAttributes;
 use types::dhcp::DhcpAnnotations;
@@ -35,6 +36,7 @@ use types::kubernetes::{
     ServiceOptions, ServicePort, ServiceType, TrafficPolicy, VlanRequest,
 };
 use types::labels::Labels;
+use types::limits::MAX_EXTERNAL_IPS;
 use types::metal::Location;
 use types::misspelt_annotations;
 use types::port_mapping::PortMappingOptions;
@@ -75,7 +77,18 @@ pub fn convert_service(mut object: ServiceObject) -> Service {
     let has_vip = entries.iter().any(|entry| entry.ip_mode.as_deref() == Some("VIP"));
     let (proxies, own): (Vec<_>, Vec<_>) =
         entries.iter().partition(|entry| has_vip && entry.ip_mode.as_deref() == Some("Proxy"));
-    let options = service_options(&annotations, &labels, &spec, applied, object.by_provider);
+    let mut options = service_options(&annotations, &labels, &spec, applied, object.by_provider);
+    // The proxy of Cilium runs on every node and is no endpoint, so every node can serve these.
+    let is_served_by_all_nodes = spec.selector.as_ref().is_none_or(BTreeMap::is_empty)
+        && CILIUM_PROXY_LABELS.iter().any(|label| labels.contains_key(*label));
+    options.without_endpoints |= is_served_by_all_nodes;
+    // Collecting into a box first avoids unused capacity in the `Vec`, which nearly all Services would
+    // keep.
+    let mut ingress = own.into_iter().filter_map(parse_ingress).collect::<Box<_>>().into_vec();
+    let mut conditions = status_conditions(conditions, &annotations);
+    if let Some(record) = conditions.as_mut().and_then(|it| it.node_pool.as_mut()) {
+        record.ingress = std::mem::take(&mut ingress);
+    }
     Service {
         key: ObjectKey::new(
             metadata.namespace.unwrap_or_default(),
@@ -108,7 +121,7 @@ pub fn convert_service(mut object: ServiceObject) -> Service {
             _ => FamilyPolicy::SingleStack,
         },
         traffic_policy: match spec.external_traffic_policy.as_deref() {
-            Some("Local") => TrafficPolicy::Local,
+            Some("Local") if !is_served_by_all_nodes => TrafficPolicy::Local,
             _ => TrafficPolicy::Cluster,
         },
         ports: spec
@@ -117,20 +130,18 @@ pub fn convert_service(mut object: ServiceObject) -> Service {
             .iter()
             .filter_map(|port| parse_port(port.protocol.as_deref(), port.port))
             .collect(),
-        // Collecting into a box first avoids unused capacity in the `Vec`, which nearly all Services would
-        // keep.
-        ingress: own.into_iter().filter_map(parse_ingress).collect::<Box<_>>().into_vec(),
+        ingress,
         proxy_ingress: proxies.into_iter().filter_map(parse_ingress).collect(),
         lacks_ip_mode: entries.iter().any(|entry| entry.ip.is_some() && entry.ip_mode.is_none()),
         deleting: metadata.deletion_timestamp.is_some(),
         created: metadata.creation_timestamp.map_or(0, |time| time.0.as_second()),
-        conditions: status_conditions(conditions, &annotations),
+        conditions,
         exceeded_limit: exceeded_limit.map(String::into_boxed_str),
     }
 }
 
 fn status_conditions(
-    list: Vec<serde_json::Value>,
+    list: Vec<Value>,
     annotations: &BTreeMap<String, String>,
 ) -> Option<Box<StatusConditions>> {
     let mut conditions = StatusConditions::parse(list)?;
@@ -171,6 +182,7 @@ fn service_options(
         egress: EgressOptions::parse(annotations).map(Box::new),
         allocation: AllocationOptions::read(annotations, spec.selector.as_ref()).map(Box::new),
         misspelt_annotation: misspelt_annotation(annotations, spec),
+        external_ips: external_ips(spec),
         labels: selectable_labels(labels, spec),
         lost_nodes: lost_nodes::options(annotations, labels, spec),
         dsr: DsrOptions {
@@ -195,6 +207,16 @@ fn misspelt_annotation(
     }
     misspelt_annotations::warning(annotations.keys().map(String::as_str))
         .map(String::into_boxed_str)
+}
+
+/// Returns the addresses in `spec.externalIPs` of a load balancer, each once.
+fn external_ips(spec: &core::ServiceSpec) -> Box<[Vip]> {
+    if spec.type_.as_deref() != Some("LoadBalancer") {
+        return Box::default();
+    }
+    let listed = spec.external_ips.iter().flatten().take(MAX_EXTERNAL_IPS);
+    let mut seen = BTreeSet::new();
+    listed.flat_map(|text| text.parse()).filter(|vip: &Vip| seen.insert(*vip)).collect()
 }
 
 /// Returns the labels that the selectors of pools see.
@@ -241,6 +263,16 @@ fn parse_ingress(entry: &core::LoadBalancerIngress) -> Option<Ingress> {
             .filter_map(|port| parse_port(Some(&port.protocol), port.port))
             .collect(),
     })
+}
+
+/// Returns `entry` as an element of `status.loadBalancer.ingress`.
+#[must_use]
+pub fn ingress_json(entry: &Ingress) -> Value {
+    let port =
+        |port: &ServicePort| json!({"port": port.port, "protocol": port.protocol.to_string()});
+    let ports: Vec<_> = entry.ports.iter().map(port).collect();
+    let mode = if entry.is_vip { "VIP" } else { "Proxy" };
+    json!({"ip": entry.ip.to_string(), "ipMode": mode, "ports": ports})
 }
 
 /// Addresses of the API servers if `object` is an EndpointSlice of the Service `default/kubernetes`.

@@ -12,11 +12,13 @@ use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tracing::callsite::Identifier;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::filter::ParseError;
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::{self, FormatTime};
 use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
@@ -70,19 +72,52 @@ pub enum LogRateLimit {
     Limited,
 }
 
-/// Starts logging to standard error. `RUST_LOG` overrides `level`; `LOG_FORMAT=json` selects JSON.
-pub fn start(level: LogLevel, rate_limit: LogRateLimit) {
+/// Form of the log lines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct LogFormat {
+    /// JSON instead of text; `None`: as `LOG_FORMAT` says.
+    pub is_json: Option<bool>,
+    /// Form of the time.
+    pub timestamp: TimestampFormat,
+}
+
+/// Form of the time of a log line.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum TimestampFormat {
+    /// RFC 3339, in UTC.
+    #[default]
+    Rfc3339,
+    /// Milliseconds since 1970.
+    UnixMilliseconds,
+}
+
+impl FormatTime for TimestampFormat {
+    fn format_time(&self, writer: &mut Writer<'_>) -> std::fmt::Result {
+        match self {
+            Self::Rfc3339 => time::SystemTime.format_time(writer),
+            Self::UnixMilliseconds => {
+                let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+                write!(writer, "{}", since_1970.as_millis())
+            }
+        }
+    }
+}
+
+/// Starts logging to standard error. `RUST_LOG` overrides `level`.
+pub fn start(level: LogLevel, format: LogFormat, rate_limit: LogRateLimit) {
     let rate_limit_layer =
         if rate_limit == LogRateLimit::Limited { RateLimitLayer::start() } else { None };
     let directives = std::env::var("RUST_LOG").unwrap_or_default();
     let parsed = parse_filter(&directives);
     let error = parsed.as_ref().err().map(ToString::to_string);
     let filter = parsed.ok().flatten().unwrap_or_else(|| EnvFilter::new(level.default_filter()));
-    let is_json = std::env::var("LOG_FORMAT").is_ok_and(|format| format == "json");
+    let by_variable = || std::env::var("LOG_FORMAT").is_ok_and(|format| format == "json");
+    let is_json = format.is_json.unwrap_or_else(by_variable);
     writer::start();
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_target(false)
+        .with_timer(format.timestamp)
         .log_internal_errors(false)
         .with_writer(move || writer::EntryWriter { is_json });
     if is_json {

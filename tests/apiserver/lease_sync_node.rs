@@ -100,8 +100,11 @@ impl Recorder {
             renew_deadline: Duration::from_secs(3),
             retry_period: Duration::from_secs(1),
         };
-        let election =
-            ElectionConfig { lease: ObjectKey::new(SYSTEM, "plndr-svcs-lock"), settings };
+        let election = ElectionConfig {
+            lease: ObjectKey::new(SYSTEM, "plndr-svcs-lock"),
+            shared_legacy_lease: None,
+            settings,
+        };
         let inputs = LeaseSyncInputs {
             interfaces_rx: links_rx,
             ownership_rx,

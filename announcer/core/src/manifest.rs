@@ -406,7 +406,7 @@ fn probe_target(address: SocketAddr) -> String {
     }
 }
 
-/// Returns the volume mounts and the volumes. All mounts are read-only.
+/// Returns the volume mounts and the volumes. No file of the host or of a Secret can be written.
 fn volumes(options: &PodOptions, secret_source: SecretSource) -> (Lines, Lines) {
     let kubeconfig = match &options.credentials {
         Credentials::ServiceAccount | Credentials::None => None,
@@ -418,6 +418,12 @@ fn volumes(options: &PodOptions, secret_source: SecretSource) -> (Lines, Lines) 
         mounts.push_str(&volume_mount("kubernetes", dir));
         volumes.push_str(&host_path_volume("kubernetes", dir));
         mounted.push(dir);
+        let named = options.variables.iter().find(|(name, _)| name == "k8s_config_file");
+        if dir == KUBEADM_DIR && is_kubeconfig_of_kubeadm(named.map(|(_, path)| path.as_str())) {
+            let (empty_mounts, empty_volumes) = empty_key_dirs(&options.variables);
+            mounts.push_str(&empty_mounts);
+            volumes.push_str(&empty_volumes);
+        }
     }
     for SecretDir { name, path, secret } in &options.secret_dirs {
         // Already mounted with the directory above.
@@ -461,6 +467,52 @@ fn volumes(options: &PodOptions, secret_source: SecretSource) -> (Lines, Lines) 
         return (mounts, volumes);
     }
     (format!("  volumeMounts:\n{mounts}"), format!("volumes:\n{volumes}"))
+}
+
+/// Directory in which kubeadm keeps its kubeconfigs.
+pub const KUBEADM_DIR: &str = "/etc/kubernetes";
+/// What it has there beside them: the keys of the cluster, and the backups of etcd that an upgrade leaves.
+const KEY_DIRS: [&str; 2] = ["pki", "tmp"];
+
+/// Returns whether the kubeconfig at `path`, or the default one, is kubeadm's. Any other may name
+/// files in [`KEY_DIRS`], so these cannot be hidden.
+#[must_use]
+pub fn is_kubeconfig_of_kubeadm(path: Option<&str>) -> bool {
+    let names = ["admin.conf", "super-admin.conf"];
+    path.is_none_or(|path| names.iter().any(|name| Path::new(path).ends_with(name)))
+}
+
+/// Returns the mounts and volumes that put an empty directory over each of [`KEY_DIRS`]. The files
+/// there that `variables` name, such as the certificate of the CA, are mounted again.
+///
+/// An `emptyDir` would keep the pod from starting on a host without that directory, because no mount
+/// point can be made inside a read-only mount. So the kubelet creates both directories on the host.
+fn empty_key_dirs(variables: &[Variable]) -> (Lines, Lines) {
+    let (mut mounts, mut volumes) = (String::new(), String::new());
+    for name in KEY_DIRS {
+        let dir = format!("{KUBEADM_DIR}/{name}");
+        let values = variables.iter().map(|(_, value)| value.as_str());
+        let files: BTreeSet<_> =
+            values.filter(|value| Path::new(value).starts_with(&dir)).collect();
+        // The runtime creates the mount points of these files in it.
+        let is_read_only = files.is_empty();
+        let dir = yaml_string(&dir);
+        mounts.push_str(&format!(
+            "  - name: hide-{name}\n    mountPath: {dir}\n    subPath: kube-vip-empty\n    readOnly: {is_read_only}\n"
+        ));
+        volumes.push_str(&format!(
+            "- name: hide-{name}\n  hostPath:\n    path: {dir}\n    type: DirectoryOrCreate\n"
+        ));
+        for (index, file) in files.into_iter().enumerate() {
+            let volume = format!("{name}-file-{index}");
+            mounts.push_str(&volume_mount(&volume, file));
+            let file = yaml_string(file);
+            volumes.push_str(&format!(
+                "- name: {volume}\n  hostPath:\n    path: {file}\n    type: File\n"
+            ));
+        }
+    }
+    (mounts, volumes)
 }
 
 /// A path can be mounted once only, and not inside a read-only mount.

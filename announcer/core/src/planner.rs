@@ -8,7 +8,9 @@
 mod admission;
 mod candidates;
 pub mod control_plane;
+mod control_plane_services;
 pub mod features;
+mod followed_classes;
 pub mod groups;
 pub mod interface_inputs;
 mod leftovers;
@@ -323,6 +325,8 @@ pub struct Plan {
     pub routes_incomplete: bool,
     /// Routes that are not in this plan are withdrawn, also those of a previous process.
     pub withdraw_stale_routes: bool,
+    /// This node decides for Services on the control-plane address, and needs its Lease as it is now.
+    pub follows_control_plane_lease: bool,
     /// This is the only node of the cluster.
     pub is_only_node: bool,
     /// Packet filter and conntrack rules of all VIPs. Includes those of other nodes, so that they are known at a
@@ -479,6 +483,8 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
         if service_plan.owns_default_group && config.update_status && !state.shutting_down {
             plan.status_updates.extend(leftovers::updates_of_other_types(all));
         }
+        plan.follows_control_plane_lease =
+            service_plan.owns_default_group && config.control_plane_sharing.is_some();
         plan.probes = service_plan.probes.clone();
         plan.warnings = Arc::clone(&service_plan.warnings);
         plan.withheld_vips = withheld::first_vips(&service_plan.withheld);

@@ -28,8 +28,8 @@ use announcer_core::leases::options::{
     SERVICES_LEASE_NAME,
 };
 use announcer_core::manifest::{
-    BGP_SECRET, Credentials, NodeSelection, ObjectNames, PodOptions, RbacOptions, RbacScope,
-    SecretDir, Variable, daemonset, pod, rbac,
+    BGP_SECRET, Credentials, KUBEADM_DIR, NodeSelection, ObjectNames, PodOptions, RbacOptions,
+    RbacScope, SecretDir, Variable, daemonset, is_kubeconfig_of_kubeadm, pod, rbac,
 };
 use announcer_core::model::config::{BgpConfig, PeerSource};
 use announcer_core::model::options::mountable_parent_dir;
@@ -138,6 +138,7 @@ pub fn generate(
     let cloud_hint = cloud_files
         .filter(|_| manifest_kind != ManifestKind::Rbac)
         .map(|files| files.hint(namespace, &target));
+    let keys_warning = visible_keys_warning(&parsed_config.options, &target);
     let yaml = render_manifest(
         &accepted_options,
         &parsed_config.options,
@@ -147,6 +148,7 @@ pub fn generate(
     );
     let mut warnings = daemon_config.warnings;
     warnings.extend(post_install_hint);
+    warnings.extend(keys_warning);
     if let (RbacScope::Role(name) | RbacScope::RoleBinding(name), ManifestKind::Rbac) =
         (rbac_scope, manifest_kind)
     {
@@ -329,6 +331,18 @@ fn post_install_hint(
     Ok(None)
 }
 
+/// Returns the warning for a pod that can read the keys of the cluster.
+fn visible_keys_warning(options: &ParsedSettings, target: &Target) -> Option<String> {
+    let Credentials::Kubeconfig { dir } = &target.credentials else { return None };
+    let path = options.text(&JOIN_KUBECONFIG).or(options.text(&KUBECONFIG));
+    if dir != KUBEADM_DIR || is_kubeconfig_of_kubeadm(path) || target.kind == ManifestKind::Rbac {
+        return None;
+    }
+    Some(format!(
+        "the pod can read all of {KUBEADM_DIR}, with the keys of the cluster: put its kubeconfig into a directory of its own"
+    ))
+}
+
 /// Kind, credentials, node selection and image of the manifest.
 struct Target {
     kind: ManifestKind,
@@ -399,7 +413,8 @@ pub(super) fn rbac_options(daemon_config: &DaemonConfig, scope: RbacScope) -> Rb
             namespace.as_str() == &*config.pools_config_map.namespace
         }
     };
-    let reads_pools = config.services && (is_in_scope || config.tenant_pools.is_some());
+    let checks_pools = config.tenant_pools.is_some() || !config.followed_classes.is_empty();
+    let reads_pools = config.services && (is_in_scope || checks_pools);
     RbacOptions {
         lease_namespaces: leases.collect(),
         services: config.services,

@@ -1,15 +1,17 @@
 //! Builds the configuration of hellos and of Leases from their options.
 
 use crate::config::Environment;
+use crate::config::services::CONTROL_PLANE_NAMESPACES;
 use announcer_core::election::options::{HELLO_INTERVAL, HELLO_PORT, INSTANCE_NAME};
 use announcer_core::leases::options::{
-    LEASE_DURATION, LEASE_RENEW_DEADLINE, LEASE_RETRY_PERIOD, NAMESPACE, PRESERVE_VIP,
+    LEASE_DURATION, LEASE_NAME, LEASE_RENEW_DEADLINE, LEASE_RETRY_PERIOD, NAMESPACE, PRESERVE_VIP,
+    SERVICES_LEASE_NAME,
 };
-use announcer_core::model::config::HelloConfig;
+use announcer_core::model::config::{ControlPlaneConfig, HelloConfig};
 use announcer_core::model::hello::Sender;
 use std::path::Path;
 use std::time::Duration;
-use types::kubernetes::NodeName;
+use types::kubernetes::{NodeName, ObjectKey};
 use types::leader_election::{LeaseSettings, validate_lease_timing};
 use types::settings::{ParsedSettings, TypedSetting};
 
@@ -101,6 +103,43 @@ pub(super) fn lease_settings(options: &mut ParsedSettings, identity: String) -> 
     let [duration, renew_deadline, retry_period] = lease_timings(options);
     options.errors.extend(validate_lease_timing(duration, renew_deadline, retry_period));
     LeaseSettings { identity, duration, renew_deadline, retry_period }
+}
+
+/// The Leases of a process.
+pub(super) struct LeaseNames {
+    pub(super) services: ObjectKey,
+    /// That for Services, or that of the control plane where Services are off.
+    pub(super) election: ObjectKey,
+    /// Set if the settings give both the same name.
+    pub(super) shared_legacy: Option<ObjectKey>,
+    /// That of the control plane, if it is set although another process announces that.
+    pub(super) other_control_plane: Option<ObjectKey>,
+}
+
+impl LeaseNames {
+    pub(super) fn new(
+        options: &mut ParsedSettings,
+        namespace: &LeaseNamespace,
+        has_services: bool,
+        control_plane: Option<&ControlPlaneConfig>,
+    ) -> Self {
+        let mut services = options.get(&SERVICES_LEASE_NAME).in_namespace(namespace.name());
+        let own = control_plane.map(|config| config.lease.clone());
+        let shared_legacy = own.clone().filter(|lease| has_services && *lease == services);
+        // Services still have an election of their own, so that they cannot move the control-plane address.
+        if shared_legacy.is_some() {
+            services.name = format!("{}.services", services.name).into();
+        }
+        // Only with the setting that needs it: in other manifests the name may be a leftover.
+        let is_read = own.is_none() && options.text(&CONTROL_PLANE_NAMESPACES).is_some();
+        let named = options.configured(&LEASE_NAME).filter(|_| is_read);
+        Self {
+            election: own.filter(|_| !has_services).unwrap_or_else(|| services.clone()),
+            services,
+            shared_legacy,
+            other_control_plane: named.map(|name| name.in_namespace(namespace.name())),
+        }
+    }
 }
 
 #[cfg(test)]

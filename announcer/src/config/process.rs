@@ -2,7 +2,7 @@
 
 use crate::config::ADMIN_CONF;
 use shared::kube_client::ServerAddress;
-use shared::log::LogLevel;
+use shared::log::{LogLevel, TimestampFormat};
 use shared::resolver::resolve_blocking;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use types::address::is_dns_subdomain;
@@ -36,6 +36,18 @@ define_settings! {
             value_name: "LEVEL",
             help: "Log level: -4 debug, 0 info, 4 warn, 8 error.",
         }
+        LOG_AS_JSON: bool {
+            flag: "logFormat", variable: "vip_logformat",
+            default_description: "text", since: "0.5.0", parser: parse_log_format,
+            value_name: "FORMAT",
+            help: "Format of the log: text or json.",
+        }
+        LOG_TIMESTAMP_FORMAT: TimestampFormat {
+            flag: "logTimestampFormat", variable: "vip_logtimestampformat",
+            default: "rfc3339", since: "0.5.0", parser: parse_timestamp_format,
+            value_name: "FORMAT",
+            help: "Format of the time in the log: rfc3339, or unix-ms for milliseconds since 1970.",
+        }
         KUBECONFIG: String {
             flag: "k8sConfigPath", variable: "k8s_config_file", keys: &["k8sConfigFile"],
             aliases: &["kubeConfig"],
@@ -61,6 +73,23 @@ define_settings! {
 
 fn parse_log_level(text: &str) -> Result<LogLevel, String> {
     parse_as(text, "a log level: -4 debug, 0 info, 4 warn, 8 error").map(LogLevel::from_kube_vip)
+}
+
+/// Returns whether the log is JSON.
+fn parse_log_format(text: &str) -> Result<bool, String> {
+    match text.to_lowercase().as_str() {
+        "json" => Ok(true),
+        "text" => Ok(false),
+        _ => Err(format!("{text:?} is neither text nor json")),
+    }
+}
+
+fn parse_timestamp_format(text: &str) -> Result<TimestampFormat, String> {
+    match text.to_lowercase().as_str() {
+        "rfc3339" => Ok(TimestampFormat::Rfc3339),
+        "unix-ms" => Ok(TimestampFormat::UnixMilliseconds),
+        _ => Err(format!("{text:?} is neither rfc3339 nor unix-ms")),
+    }
 }
 
 const fn all_interfaces(port: u16) -> SocketAddr {

@@ -6,15 +6,18 @@ use announcer_core::egress;
 use announcer_core::election::options::{PER_SERVICE_ELECTION_ON_DEMAND, SERVICES_ELECTION};
 use announcer_core::forwarding::options::KEEP_CONNECTIONS;
 use announcer_core::lost_nodes::options::{AVOID_LOST_BACKENDS, AVOID_LOST_NODES};
-use announcer_core::model::config::{ClassRule, Config, OwnershipMode, RouteType, RoutingTable};
+use announcer_core::model::config::{
+    ClassRule, Config, ControlPlaneSharing, OwnershipMode, RouteType, RoutingTable,
+};
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::options::parse_namespace;
 use announcer_core::pool_networks::options::{GATEWAY_MARK_MASK, SERVICE_VLANS};
 use announcer_core::port_filter::options::ENABLE_SERVICE_SECURITY;
 use announcer_core::port_mapping::options::ENABLE_UPNP;
 use announcer_core::vip::options::SERVICES_INTERFACE;
+use std::collections::BTreeSet;
 use types::define_settings;
-use types::kubernetes::{NodeName, ObjectKey};
+use types::kubernetes::{NodeName, ObjectKey, ServicePort};
 use types::settings::{ParsedSettings, parse_go_bool, parse_text};
 
 define_settings! {
@@ -49,6 +52,19 @@ define_settings! {
             keys: &["lbClassNameLegacyHandling", "loadBalancerClassLegacyHandling"],
             kind: Bool, default: "true", parser: parse_go_bool,
             help: "Also announce Services without a loadBalancerClass. If false, they are announced only when lb_class_name is empty.",
+        }
+        FOLLOWED_CLASSES: BTreeSet<String> {
+            flag: "lbClassesFromStatus", variable: "lb_classes_from_status",
+            since: "0.5.0", parser: |text| parse_list(text, parse_class),
+            value_name: "NAMES",
+            help: "Classes of other controllers, comma-separated, whose Services are announced with the addresses in their status, if a pool admits them. Nothing is written to these Services.",
+        }
+        CONTROL_PLANE_NAMESPACES: BTreeSet<String> {
+            flag: "controlPlaneServiceNamespaces", variable: "svc_control_plane_namespaces",
+            default_description: "none; all if svc_leasename equals vip_leasename, except with tenant_isolation",
+            since: "0.5.0", parser: |text| parse_list(text, parse_namespace),
+            value_name: "NAMESPACES",
+            help: "Namespaces, comma-separated, whose Services may ask for the control-plane address.",
         }
         DISABLE_SERVICE_UPDATES: bool {
             flag: "disableServiceUpdates", variable: "disable_service_updates",
@@ -100,12 +116,21 @@ pub(super) fn config(
     }
     let per_service = options.get(&SERVICES_ELECTION);
     let pools = ObjectKey::new(options.get(&POOLS_NAMESPACE), options.get(&POOLS_CONFIG_MAP));
+    let class = class_rule(options);
+    let followed_classes = options.configured(&FOLLOWED_CLASSES).unwrap_or_default();
+    if followed_classes.contains(&class.name) {
+        options.errors.push(format!(
+            "lbClassesFromStatus (lb_classes_from_status): {} is the class that kube-vip serves itself; remove it",
+            class.name
+        ));
+    }
     Config {
+        followed_classes,
         pools_config_map: pools.clone(),
         tenant_pools: options.get(&TENANT_ISOLATION).then_some(pools),
         services_interface,
         interface_by_subnet: by_subnet,
-        class: class_rule(options),
+        class,
         services_lease,
         ownership_mode: if per_service { OwnershipMode::PerService } else { OwnershipMode::Single },
         update_status: !options.get(&DISABLE_SERVICE_UPDATES),
@@ -121,6 +146,40 @@ pub(super) fn config(
         gateway_mark_mask: options.get(&GATEWAY_MARK_MASK),
         ..Config::new(node)
     }
+}
+
+/// Returns which Services may have the control-plane address. With `has_common_lease`, the original
+/// kube-vip lets all of them have it.
+pub(super) fn control_plane_sharing(
+    options: &mut ParsedSettings,
+    has_common_lease: bool,
+    used_ports: BTreeSet<ServicePort>,
+) -> Option<ControlPlaneSharing> {
+    let namespaces = options.configured(&CONTROL_PLANE_NAMESPACES).unwrap_or_default();
+    let is_open_to_all = has_common_lease && !options.get(&TENANT_ISOLATION);
+    if namespaces.is_empty() && !is_open_to_all {
+        return None;
+    }
+    if !options.get(&SERVICES) {
+        let message = "svc_control_plane_namespaces has no effect without svc_enable: set it for the kube-vip that announces Services";
+        options.warnings.push(message.to_owned());
+        return None;
+    }
+    Some(ControlPlaneSharing { namespaces, used_ports })
+}
+
+fn parse_list(
+    text: &str,
+    parse: fn(&str) -> Result<String, String>,
+) -> Result<BTreeSet<String>, String> {
+    text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(parse).collect()
+}
+
+fn parse_class(text: &str) -> Result<String, String> {
+    if text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_./".contains(letter)) {
+        return Ok(text.to_owned());
+    }
+    Err(format!("{text:?} is not a loadBalancerClass; separate classes by commas"))
 }
 
 /// Returns which loadBalancerClass is served, by kube-vip's rule: by default Services without a class are served, too,

@@ -118,6 +118,14 @@ pub const IGNORED: &[Setting] = &[
         ..Setting::EMPTY
     },
     Setting { flag: "lbBackEndPort", variable: "lb_backendport", ..Setting::EMPTY },
+    // The profiler of Go.
+    Setting {
+        flag: "enablePprof",
+        variable: "enable_pprof",
+        kind: ValueKind::Bool,
+        ..Setting::EMPTY
+    },
+    Setting { flag: "pprofHTTPServer", variable: "pprof_server", ..Setting::EMPTY },
     // kube-vip overwrites these itself.
     Setting { kind: ValueKind::Bool, keys: &["isDualStack"], ..Setting::EMPTY },
     Setting { kind: ValueKind::Bool, keys: &["requireDualStack"], ..Setting::EMPTY },

@@ -22,7 +22,7 @@ const FAILED_RETRY_DELAY: Duration = Duration::from_secs(1);
 pub(super) struct SeenServices {
     /// The initial list is complete.
     pub(super) is_listed: bool,
-    /// A Service had the mark of a pool that says where or how it is announced.
+    /// A Service had the mark of a pool with announcement fields.
     pub(super) has_mark: bool,
 }
 

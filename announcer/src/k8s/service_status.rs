@@ -7,12 +7,13 @@
 use announcer_core::planner::StatusUpdate;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Map, Value, json};
+use shared::convert::ingress_json;
 use shared::service_writer::ServicePart;
 use shared::work_queue::VersionedPatch;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use types::annotations::{PROBLEM, VIP_HOST};
-use types::kubernetes::{Ingress, ResourceVersion};
+use types::kubernetes::ResourceVersion;
 use types::ready::Ready;
 use types::undone_writes::{UNDONE_REASON, WrittenFields};
 
@@ -46,6 +47,7 @@ impl VersionedPatch for StatusPatch {
                     &conditions.dns_group,
                     &conditions.used_by_nodes,
                     &conditions.pool,
+                    &conditions.control_plane,
                     problem,
                 ),
             );
@@ -107,21 +109,12 @@ impl Display for StatusPatch {
     }
 }
 
-fn ingress_json(ingress: &Ingress) -> Value {
-    let ports: Vec<_> = ingress
-        .ports
-        .iter()
-        .map(|port| json!({"port": port.port, "protocol": port.protocol.to_string()}))
-        .collect();
-    json!({"ip": ingress.ip.to_string(), "ipMode": if ingress.is_vip { "VIP" } else { "Proxy" }, "ports": ports})
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use announcer_core::model::hello::Epoch;
     use announcer_core::planner::VipHost;
-    use types::kubernetes::{NodeName, Protocol, ServicePort};
+    use types::kubernetes::{Ingress, NodeName, Protocol, ServicePort};
 
     fn ingress(ip: &str) -> Option<Vec<Ingress>> {
         let ports = vec![ServicePort { protocol: Protocol::Udp, port: 53 }];

@@ -2,18 +2,16 @@
 //! few seconds, and in a large cluster those of Nodes. They are read at the start, and again when this node has announced a new
 //! address: only then can it matter.
 
+use crate::k8s::control_plane_lease::{ControlPlaneLease, READ_INTERVAL};
 use crate::k8s::nodes::{AddressesByNode, node_addresses};
 use announcer_core::model::config::Config;
 use announcer_core::model::interface_input::InstalledByInterface;
 use announcer_core::model::reserved_addresses::ReservedAddressEvent;
 use announcer_core::model::state::cluster::ClusterEvent;
-use announcer_core::planner::groups::CONTROL_PLANE_LEASE;
 use announcer_core::planner::state::Event;
-use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::ListParams;
 use kube::{Api, Client};
 use shared::convert::NodeObject;
-use shared::convert::reserved_addresses::control_plane_vips;
 use shared::kube_client::{REQUEST_TIMEOUT, explain};
 use shared::watch::ObjectList;
 use std::collections::BTreeSet;
@@ -22,10 +20,8 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 use types::address::Vip;
-use types::kubernetes::ObjectKey;
 
-/// Shortest time between two reads of the Lease alone, and between two lists of all Nodes.
-const LEASE_INTERVAL: Duration = Duration::from_secs(5);
+/// Shortest time between two lists of all Nodes.
 const NODE_LIST_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Reader of these addresses.
@@ -33,8 +29,8 @@ const NODE_LIST_INTERVAL: Duration = Duration::from_secs(60);
 pub struct UnwatchedAddresses {
     /// Client of the API server.
     pub(super) client: Client,
-    /// The Lease of the control plane, unless this process announces that itself.
-    pub(super) control_plane_lease: Option<ObjectKey>,
+    /// The Lease of the control plane, if this process needs anything of it.
+    pub(super) control_plane_lease: Option<ControlPlaneLease>,
     /// The addresses that this node announces.
     pub(super) installed_rx: watch::Receiver<Arc<InstalledByInterface>>,
 }
@@ -47,10 +43,9 @@ impl UnwatchedAddresses {
         config: &Config,
         installed_rx: watch::Receiver<Arc<InstalledByInterface>>,
     ) -> Self {
-        let lease = ObjectKey::new(config.services_lease.namespace.clone(), CONTROL_PLANE_LEASE);
         Self {
             client: client.clone(),
-            control_plane_lease: config.control_plane.is_none().then_some(lease),
+            control_plane_lease: ControlPlaneLease::new(config),
             installed_rx,
         }
     }
@@ -62,13 +57,20 @@ impl UnwatchedAddresses {
         events_tx: &mpsc::Sender<Event>,
     ) -> bool {
         let lease = self.read_lease().await;
-        let nodes = if lists_nodes { self.list_nodes().await.map(Some) } else { Ok(None) };
+        let nodes = if lists_nodes {
+            self.list_nodes().await.map(|event| vec![event])
+        } else {
+            Ok(Vec::new())
+        };
         let mut has_worked = true;
         for result in [lease, nodes] {
             match result {
-                // The receiver is dropped at shutdown.
-                Ok(Some(event)) => drop(events_tx.send(event).await),
-                Ok(None) => {}
+                Ok(events) => {
+                    for event in events {
+                        // The receiver is dropped at shutdown.
+                        let _ = events_tx.send(event).await;
+                    }
+                }
                 Err(error) => {
                     tracing::debug!(error = explain(&*error), "failed to read reserved addresses");
                     has_worked &= matches!(error.downcast_ref(), Some(kube::Error::Api(status)) if status.code == 403);
@@ -93,7 +95,7 @@ impl UnwatchedAddresses {
                 }
             }
             has_worked = self.read_and_report(lists_nodes, events_tx).await;
-            sleep(if lists_nodes || !has_worked { NODE_LIST_INTERVAL } else { LEASE_INTERVAL })
+            sleep(if lists_nodes || !has_worked { NODE_LIST_INTERVAL } else { READ_INTERVAL })
                 .await;
         }
     }
@@ -107,14 +109,11 @@ impl UnwatchedAddresses {
         !announced.is_subset(&before)
     }
 
-    async fn read_lease(&self) -> anyhow::Result<Option<Event>> {
-        let Some(key) = &self.control_plane_lease else { return Ok(None) };
-        let api: Api<Lease> = Api::namespaced(self.client.clone(), &key.namespace);
-        let lease = timeout(REQUEST_TIMEOUT, api.get_opt(&key.name)).await??;
-        let addresses = lease.iter().flat_map(control_plane_vips).map(Vip::ip);
-        Ok(Some(Event::Cluster(ClusterEvent::Reserved(
-            ReservedAddressEvent::ControlPlaneLeaseRead(addresses.collect()),
-        ))))
+    async fn read_lease(&self) -> anyhow::Result<Vec<Event>> {
+        match &self.control_plane_lease {
+            Some(lease) => lease.read(&self.client).await,
+            None => Ok(Vec::new()),
+        }
     }
 
     async fn list_nodes(&self) -> anyhow::Result<Event> {

@@ -42,7 +42,7 @@ pub struct WatchOutputs {
 struct ServiceScope {
     /// `None`: all.
     namespace: Option<String>,
-    /// Only the selectors of pools read labels. Without tenants they would cost memory on every node for nothing.
+    /// Only the selectors of pools read labels. Without tenants or followed classes they would cost memory on every node for nothing.
     needs_labels: bool,
     /// Ingress controllers are named, so Services of all types count.
     needs_backends: bool,
@@ -73,11 +73,12 @@ pub fn cluster_watches(
             |servers| watch_api_server_endpoints(client(), Some(servers), events_tx()).boxed();
         return servers.map(|servers| ("API server watch", watch(servers))).into_iter().collect();
     }
-    let isolates_tenants = config.planner.tenant_pools.is_some();
+    let checks_pools =
+        config.planner.tenant_pools.is_some() || !config.planner.followed_classes.is_empty();
     let (seen_tx, seen_rx) = watch::channel(SeenServices::default());
     let scope = ServiceScope {
         namespace: config.services_namespace.clone(),
-        needs_labels: isolates_tenants,
+        needs_labels: checks_pools,
         needs_backends: !config.planner.ingress_controllers.is_empty(),
     };
     let services = watch_services(client(), scope.clone(), seen_tx, cluster_id, outputs.clone());
@@ -88,7 +89,7 @@ pub fn cluster_watches(
         ("Node watch", watch_nodes(nodes, unwatched, events_tx()).boxed()),
     ];
     let key = config.planner.pools_config_map.clone();
-    let pools = watch_pools(client(), key, isolates_tenants, seen_rx, events_tx());
+    let pools = watch_pools(client(), key, checks_pools, seen_rx, events_tx());
     watches.push(("ConfigMap watch", pools.boxed()));
     watches
 }

@@ -5,9 +5,6 @@ use announcer_core::model::host_network::HostNetwork;
 use announcer_core::model::interface::InterfaceName;
 use std::fs;
 
-/// Interface that kube-proxy creates in mode ipvs, with the addresses of all Services.
-const IPVS_INTERFACE: &str = "kube-ipvs0";
-
 /// Logs one warning for the process where kube-proxy needs `strictARP`.
 #[derive(Debug, Default)]
 pub(crate) struct StrictArpCheck {
@@ -21,7 +18,7 @@ impl StrictArpCheck {
         mut interfaces: impl Iterator<Item = &'a InterfaceName> + Clone,
         network: &HostNetwork,
     ) {
-        if self.is_logged || !has_ipvs(network) {
+        if self.is_logged || !network.has_ipvs() {
             return;
         }
         if let Some(interface) = interfaces
@@ -47,13 +44,9 @@ impl StrictArpCheck {
     }
 }
 
-fn has_ipvs(network: &HostNetwork) -> bool {
-    network.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some()
-}
-
 /// Returns whether kube-proxy runs in mode ipvs, and `interface` answers ARP only for its own addresses.
 pub(crate) fn has_ipvs_with_strict_arp(interface: &InterfaceName, network: &HostNetwork) -> bool {
-    has_ipvs(network) && matches!(read_effective_sysctl(interface, "arp_ignore"), Some(1 | 2))
+    network.has_ipvs() && matches!(read_effective_sysctl(interface, "arp_ignore"), Some(1 | 2))
 }
 
 /// Returns whether kube-proxy runs in mode ipvs, and `interface` answers ARP for the addresses of all Services.
@@ -61,7 +54,7 @@ pub(crate) fn has_ipvs_without_strict_arp(
     interface: &InterfaceName,
     network: &HostNetwork,
 ) -> bool {
-    has_ipvs(network) && !has_ipvs_with_strict_arp(interface, network)
+    network.has_ipvs() && !has_ipvs_with_strict_arp(interface, network)
 }
 
 /// Returns the value that applies to `interface`: the higher one of its own and that of `all`.

@@ -1,6 +1,8 @@
 //! Decides whether a Service may have a certain address: one that it requests, or one that it has in its status.
 
 use crate::allocate::{AddressField, parse_requested_addresses, wanted_families};
+use crate::control_plane_address::is_given_by_nodes;
+use crate::external_ips::is_only_external;
 use crate::pool_choice::{
     candidate_pools, invalid_pool_refusal, pool_of, possible_fault, requested_pool,
 };
@@ -29,6 +31,9 @@ impl IpamState {
     /// Returns the refusal if the Service may not request `vip`, even if that is free.
     pub(crate) fn admission_refusal(&self, record: &ServiceRecord, vip: Vip) -> Option<Refusal> {
         let service = &record.service;
+        if is_given_by_nodes(service, vip) {
+            return None;
+        }
         if let Some(refusal) = self.tenant_refusal(service, vip) {
             return Some(refusal);
         }
@@ -107,7 +112,7 @@ impl IpamState {
         // The status of a replaced Service is empty without endpoints, and lags behind a move.
         if record.request_before_replacement.is_some() {
             vips.extend(record.owned.iter().copied());
-            vips.retain(|vip| !self.is_used(*vip, Some(&service.key)));
+            vips.retain(|vip| !self.is_needed_by_others(*vip, service));
         }
         vips.extend(service.ingress.iter().filter_map(|entry| Vip::new(entry.ip).ok()));
         for vip in vips {
@@ -126,6 +131,12 @@ impl IpamState {
         Ok(adopted)
     }
 
+    fn is_needed_by_others(&self, vip: Vip, service: &Service) -> bool {
+        let others = self.in_use.holders(vip).filter(|key| **key != service.key);
+        self.in_use.reserver(vip).is_some()
+            || others.filter_map(|key| self.records.get(key)).any(|it| !is_only_external(it, vip))
+    }
+
     fn may_adopt(&self, record: &ServiceRecord, pools: &Pools, pool: &Pool, vip: Vip) -> bool {
         let service = &record.service;
         // Users remove the addresses that we wrote, or request another pool, to get an address of the right pool.
@@ -137,8 +148,11 @@ impl IpamState {
                 return false;
             }
         }
-        // The status may be left from a request that was refused.
-        if service.was_refused(vip) || (service.is_managed && self.has_rival(service, vip)) {
+        // The status may be left from a request that was refused, or for the control-plane address.
+        if service.was_refused(vip)
+            || is_given_by_nodes(service, vip)
+            || (service.is_managed && self.has_rival(service, vip))
+        {
             return false;
         }
         wanted_families(service, pool).contains(&vip.family())
@@ -160,7 +174,7 @@ fn was_assigned(record: &ServiceRecord, vip: Vip) -> bool {
 }
 
 /// Returns the error of an invalid pool that may be meant to have `vip`.
-fn fault_that_may_hide<'a>(
+pub(crate) fn fault_that_may_hide<'a>(
     pools: &'a Pools,
     service: &Service,
     vip: Vip,

@@ -18,7 +18,9 @@ use types::address::{
 use types::annotations::{LOADBALANCER_IPS, POOL};
 use types::hash::hash64;
 use types::kubernetes::{FamilyPolicy, Service, ServiceKey, ServicePort, TrafficPolicy};
-use types::pools::{Pool, Pools, SearchOrder, Supply, number_from_address, vip_from_number};
+use types::pools::{
+    Pool, Pools, SearchOrder, Supply, number_from_address, pool_name, vip_from_number,
+};
 use types::text::short_list;
 
 /// The Service that needs addresses.
@@ -44,6 +46,16 @@ pub(crate) struct Allocation {
 impl Allocation {
     pub(crate) fn requested(addresses: &[AddressRequest]) -> Self {
         Self { addresses: addresses.to_vec(), pool: None }
+    }
+
+    /// Returns the choice of a pool with the addresses of nodes, which the Service does not hold.
+    pub(crate) fn on_nodes(pool: &Pool) -> Self {
+        Self { addresses: Vec::new(), pool: Some(pool.key.clone()) }
+    }
+
+    /// Returns the name of the pool, if it has the addresses of nodes.
+    pub(crate) fn node_pool(&self) -> Option<&str> {
+        pool_name(self.pool.as_deref().filter(|_| self.addresses.is_empty())?)
     }
 }
 
@@ -111,15 +123,44 @@ pub(crate) fn allocate(
     if fixed.iter().any(|address| address.vip().is_none()) {
         candidates.retain(|pool| pool.announcement.is_none());
     }
+    candidates.retain(|pool| pool.node_pool.is_none());
+    allocate_from(ipam, record, pools, fixed, candidates)
+}
+
+/// Like [`allocate`] for a Service that gets all its addresses anew, which may be those of nodes.
+pub(crate) fn allocate_from_any_pool(
+    ipam: &IpamState,
+    record: &ServiceRecord,
+    pools: &Pools,
+) -> Result<Allocation, RefusalWithShortage> {
+    let candidates = candidate_pools(pools, &ipam.automatic_pools, &record.service, None)?;
+    allocate_from(ipam, record, pools, &[], candidates)
+}
+
+fn allocate_from(
+    ipam: &IpamState,
+    record: &ServiceRecord,
+    pools: &Pools,
+    fixed: &[AddressRequest],
+    candidates: Vec<&Pool>,
+) -> Result<Allocation, RefusalWithShortage> {
+    let service = &record.service;
     let joinable = ipam.joinable_addresses(record);
     let requester = Requester { service, held: &record.held, joinable: &joinable };
     let mut groups: BTreeMap<PoolGroup, Vec<&Pool>> = BTreeMap::new();
     for pool in candidates {
         groups.entry(PoolGroup::of(pool, requester)).or_default().push(pool);
     }
-    let mut incomplete = Vec::new();
+    let (mut incomplete, mut refused_by_nodes) = (Vec::new(), None);
     for group in groups.into_values() {
         for pool in group {
+            if pool.node_pool.is_some() {
+                match ipam.check_node_ports(service, pool) {
+                    Ok(()) => return Ok(Allocation::on_nodes(pool)),
+                    Err(refusal) => refused_by_nodes = refused_by_nodes.or(Some(refusal)),
+                }
+                continue;
+            }
             let offer = offer_of_pool(ipam, requester, pool, fixed, pools.options.order);
             if offer.unavailable.is_empty() && offer.exhausted.is_empty() {
                 return Ok(offer.to_allocation(fixed));
@@ -132,7 +173,10 @@ pub(crate) fn allocate(
             return Ok(offer.to_allocation(fixed));
         }
     }
-    Err(refusal_for_offers(ipam, pools, service, &incomplete))
+    match refused_by_nodes {
+        Some(refusal) if incomplete.is_empty() => Err(refusal.into()),
+        _ => Err(refusal_for_offers(ipam, pools, service, &incomplete)),
+    }
 }
 
 fn offer_of_pool<'a>(

@@ -5,6 +5,8 @@
 //! Versions up to 0.4.0 neither write nor update it, and an upgrade does not add it. For their
 //! Services, `metadata.managedFields` show whether the addresses are as a provider wrote them.
 
+use crate::allocate::Allocation;
+use crate::external_ips::external_ips_hash;
 use crate::request::{allocated_from, metallb_ips};
 use crate::sharing_keys::sharing_key;
 use types::address::{AddressRequest, Family, Vip, format_address_list, parse_address_list};
@@ -13,13 +15,17 @@ use types::hash::hash64;
 use types::kubernetes::{FamilyPolicy, Service};
 use types::limits::max_annotation_len;
 
-/// Written as `addresses=192.0.2.7;from=pool;without=IPv6;spec=ignored;key=1f3a09c2;labels=77b0e4d1`.
+/// Written as `addresses=192.0.2.7;from=pool;without=IPv6;spec=ignored;key=1f3a09c2;labels=77b0e4d1;external=5c01d2aa`.
 /// All parts but the first are optional, and unknown ones are skipped.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct AllocationRecord {
     pub(crate) addresses: Vec<AddressRequest>,
     /// Whether the provider has chosen them; else the user has.
     pub(crate) is_from_pool: bool,
+    /// Whether they are those in `spec.externalIPs`, and follow that field.
+    pub(crate) is_external: bool,
+    /// The [`external_ips_hash`] when they were chosen.
+    pub(crate) external_ips: u32,
     /// A family that the Service had when its user chose addresses of the other one only.
     pub(crate) omitted_family: Option<Family>,
     /// Whether `spec.loadBalancerIP` had another address already, which is therefore no edit.
@@ -37,14 +43,30 @@ impl AllocationRecord {
             addresses: addresses.to_vec(),
             omitted_family: missing_family(service, addresses),
             sharing_key: sharing_key_hash(service),
+            external_ips: external_ips_hash(service),
             ..Self::default()
         }
+    }
+
+    /// Returns the record for `allocation`.
+    pub(crate) fn for_allocation(service: &Service, allocation: &Allocation) -> Self {
+        let addresses = &allocation.addresses;
+        if allocation.pool.is_some() {
+            return Self::for_pool(service, addresses);
+        }
+        // The annotation of MetalLB takes precedence, also where it has the same addresses.
+        let is_listed = |address: &AddressRequest| {
+            address.vip().is_some_and(|vip| service.options.external_ips.contains(&vip))
+        };
+        let is_external = metallb_ips(service).is_none() && addresses.iter().all(is_listed);
+        Self { is_external, ..Self::for_request(service, addresses) }
     }
 
     /// Returns the record for `addresses` that are taken from a pool, or adopted from the status.
     pub(crate) fn for_pool(service: &Service, addresses: &[AddressRequest]) -> Self {
         let mut record =
             Self { addresses: addresses.to_vec(), is_from_pool: true, ..Self::default() };
+        record.external_ips = external_ips_hash(service);
         // `kubectl replace` may have changed key and labels since an address in the status was chosen.
         let is_adopted = addresses
             .iter()
@@ -95,6 +117,8 @@ impl AllocationRecord {
             match part {
                 ("addresses", list) => record.addresses = parse_address_list(list).ok()?,
                 ("from", "pool") => record.is_from_pool = true,
+                ("from", "externalIPs") => record.is_external = true,
+                ("external", hash) => record.external_ips = u32::from_str_radix(hash, 16).ok()?,
                 ("without", "IPv4") => record.omitted_family = Some(Family::V4),
                 ("without", "IPv6") => record.omitted_family = Some(Family::V6),
                 ("spec", "ignored") => record.ignores_spec = true,
@@ -112,12 +136,18 @@ impl AllocationRecord {
         if self.is_from_pool {
             parts.push("from=pool".to_owned());
         }
+        if self.is_external {
+            parts.push("from=externalIPs".to_owned());
+        }
         parts.extend(self.omitted_family.map(|family| format!("without={family}")));
         if self.ignores_spec {
             parts.push("spec=ignored".to_owned());
         }
         parts.extend(self.sharing_key.map(|hash| format!("key={hash:08x}")));
         parts.extend(self.labels.map(|hash| format!("labels={hash:08x}")));
+        if self.external_ips != 0 {
+            parts.push(format!("external={:08x}", self.external_ips));
+        }
         let text = parts.join(";");
         if text.len() > max_annotation_len(ALLOCATION)? { None } else { Some(text) }
     }
@@ -198,7 +228,7 @@ pub(crate) fn labels_hash(service: &Service) -> Option<u32> {
     Some(short_hash(&pairs.join(",")))
 }
 
-/// A collision only costs a warning.
-fn short_hash(text: &str) -> u32 {
+/// A collision only costs a warning, or hides an edit.
+pub(crate) fn short_hash(text: &str) -> u32 {
     u32::try_from(hash64(text.as_bytes()) >> 32).unwrap_or_default()
 }

@@ -4,7 +4,7 @@ use crate::findings::{Finding, Rule};
 use crate::state::{Installation, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use types::labels::{Labels, Selector};
-use types::pools::{AnnounceMode, PEER_PREFIX, PoolAnnouncement, Pools};
+use types::pools::{AnnounceMode, NodePool, PEER_PREFIX, PoolAnnouncement, Pools};
 use types::text::short_list;
 
 /// The names of some nodes.
@@ -17,6 +17,7 @@ pub struct AnnouncingNodes<'a> {
     installation: &'a Installation,
     /// The nodes that run kube-vip.
     nodes: Vec<(&'a str, &'a Labels)>,
+    all_nodes: &'a BTreeMap<String, Labels>,
     by_peer: BTreeMap<&'a str, NodeNames<'a>>,
 }
 
@@ -26,12 +27,13 @@ impl<'a> AnnouncingNodes<'a> {
     pub fn new(pools: &'a Pools, snapshot: &'a Snapshot) -> Option<Self> {
         let installation = &snapshot.installation;
         let mut nodes = Vec::new();
-        for (name, labels) in snapshot.nodes.as_ref()? {
+        let all_nodes = snapshot.nodes.as_ref()?;
+        for (name, labels) in all_nodes {
             if installation.announcer_nodes.as_ref().is_none_or(|nodes| nodes.contains(name)) {
                 nodes.push((name.as_str(), labels));
             }
         }
-        let mut this = Self { pools, installation, nodes, by_peer: BTreeMap::new() };
+        let mut this = Self { pools, installation, nodes, all_nodes, by_peer: BTreeMap::new() };
         for (name, peer) in pools.peers() {
             // Running nodes keep the last valid form of an invalid peer, which may select any.
             let selectors = peer.as_ref().map_or(&[][..], |peer| &peer.nodes);
@@ -64,6 +66,13 @@ impl<'a> AnnouncingNodes<'a> {
             nodes.retain(|node| sessions.iter().any(|nodes| nodes.contains(node)));
         }
         nodes
+    }
+
+    /// Returns the nodes whose addresses `pool` has. They need not run kube-vip.
+    #[must_use]
+    pub fn of_node_pool(&self, pool: &NodePool) -> NodeNames<'a> {
+        let selected = self.all_nodes.iter().filter(|(_, labels)| pool.selects(labels));
+        selected.map(|(name, _)| name.as_str()).collect()
     }
 
     /// Returns whether the peers in the ConfigMap are the only way to reach a pool.

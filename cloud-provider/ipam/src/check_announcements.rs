@@ -205,7 +205,7 @@ impl<'a> Version<'a> {
         }
     }
 
-    /// Returns that pool if it says where or how it is announced.
+    /// Returns that pool if it has announcement fields.
     fn announcing_pool(&self, vip: Vip) -> Option<&'a Pool> {
         self.named_pool_of(vip).filter(|pool| pool.announcement.is_some())
     }

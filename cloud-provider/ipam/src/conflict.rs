@@ -1,5 +1,7 @@
 //! Conflicts: decides which Service is refused when two request the same address, protocol and port.
 
+use crate::control_plane_address::is_given_by_nodes;
+use crate::external_ips::is_only_external;
 use crate::free_addresses::Reserver;
 use crate::refusal::{Refusal, RefusalReason};
 use crate::sorted_vec_set::SortedVecSet;
@@ -36,7 +38,9 @@ impl IpamState {
             // Nodes find out for themselves whether another host still has a requested address.
             let mut reservers =
                 self.in_use.reservers(*vip).filter(|it| **it != Reserver::OtherHost);
-            if let Some(reserver) = reservers.find(|it| !is_only_listed_by(it, requester, *vip)) {
+            if let Some(reserver) = reservers.find(|it| !is_only_listed_by(it, requester, *vip))
+                && !is_given_by_nodes(&requester.service, *vip)
+            {
                 return Some(reserved_refusal(*vip, reserver));
             }
             let others = self.in_use.holders(*vip).filter(|key| **key != requester.service.key);
@@ -52,12 +56,13 @@ impl IpamState {
         })
     }
 
-    /// Returns whether another Service holds `vip` on a port of `service`, however weak its claim is.
+    /// Returns whether another Service holds `vip` on a port of `service`, by more than `spec.externalIPs`.
     pub(crate) fn has_rival(&self, service: &Service, vip: Vip) -> bool {
         let others = self.in_use.holders(vip).filter(|key| **key != service.key);
         others.filter_map(|key| self.records.get(key)).any(|other| {
             let is_isolated = self.are_isolated(service, &other.service);
             !port_overlaps(service, &other.service, is_isolated).is_empty()
+                && !is_only_external(other, vip)
         })
     }
 
@@ -153,17 +158,20 @@ fn is_only_listed_by(reserver: &Reserver, record: &ServiceRecord, vip: Vip) -> b
 }
 
 fn reserved_refusal(vip: Vip, reserver: &Reserver) -> Refusal {
-    let message = format!(
+    let mut message = format!(
         "{vip} belongs to {reserver}: request another address, or none to get one from the pool"
     );
+    if reserver.is_control_plane() {
+        message.push_str("; kube-vip shares it only on free ports, and with the namespaces in svc_control_plane_namespaces");
+    }
     Refusal::new(RefusalReason::StaticConflict, message)
 }
 
 fn conflict_refusal(vip: Vip, overlap: PortOverlap, rival: &Service) -> Refusal {
     let key = &rival.key;
     let message = match overlap {
-        PortOverlap::Port(ServicePort { protocol, port }) => format!(
-            "{vip} port {port}/{protocol} is used by Service {key}: \
+        PortOverlap::Port(port) => format!(
+            "{vip} port {port} is used by Service {key}: \
              use another address or port, or remove it from that Service"
         ),
         PortOverlap::WholeAddress => {

@@ -8,6 +8,7 @@ use crate::allocate::{AddressField, Allocation, allocate, parse_requested_addres
 use crate::allocation_record::{
     AllocationRecord, has_edited_annotation, missing_family, spec_agrees,
 };
+use crate::external_ips::external_ips_hash;
 use crate::fencing::has_no_late_writes;
 use crate::reconcile::ServiceDecision;
 use crate::refusal::{Refusal, RefusalWithShortage};
@@ -40,6 +41,8 @@ impl IpamState {
             return Ok(decision);
         }
         self.check_requested(record, &wanted.addresses)?;
+        // An edit that has not moved it must not do so later, as after an edit of the pools.
+        wanted.external_ips = external_ips_hash(service);
         let mut write = ServiceWrite::adopt(service);
         match self.add_missing_family(record, &wanted) {
             Ok(Some(Allocation { addresses, pool })) => {
@@ -129,6 +132,7 @@ fn read_request(service: &Service) -> Result<Request, Refusal> {
         if let Some(addresses) = replace_by_family(&wanted.addresses, &specified) {
             wanted.addresses = addresses;
             wanted.is_from_pool = false;
+            wanted.is_external = false;
             wanted.labels = None;
             return Ok(Request { wanted, is_edited: true });
         }

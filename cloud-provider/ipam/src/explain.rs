@@ -7,7 +7,7 @@ use crate::state::{Event, IpamState, Snapshot, requested_vips};
 use std::collections::BTreeMap;
 use types::address::{AddressRequest, parse_address_list};
 use types::kubernetes::{Service, ServiceKey};
-use types::pools::{Pool, Pools};
+use types::pools::{NAMED_POOL_PREFIX, Pool, Pools};
 
 /// What a Service would get.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,6 +53,12 @@ pub(crate) fn explain_choice(ipam: &IpamState, pools: &Pools, service: &Service)
     }
     if let Some(refusal) = ipam.plan.refusals.get(key) {
         return nothing(&refusal.message);
+    }
+    if let Some(name) = ipam.node_ports.members.get(key) {
+        return PoolChoice {
+            pool: Some(format!("{NAMED_POOL_PREFIX}{name}")),
+            ..nothing("that pool admits it, and its ports are free on the addresses of the nodes")
+        };
     }
     if !service.dns_names().is_empty() {
         return nothing("it uses the addresses of a DNS name");

@@ -1,9 +1,10 @@
 //! Moves a Service to other addresses after an edit of its request, and writes the records that this depends on.
 
-use crate::allocate::{Allocation, allocate};
+use crate::allocate::{Allocation, allocate_from_any_pool};
 use crate::allocation_record::{
     AllocationRecord, has_edited_annotation, missing_family, spec_agrees,
 };
+use crate::external_ips::has_edited_external_ips;
 use crate::fencing::has_no_late_writes;
 use crate::pool_choice::{pool_of, requested_pool};
 use crate::reconcile::ServiceDecision;
@@ -27,21 +28,25 @@ impl IpamState {
         current: &[AddressRequest],
     ) -> Result<Option<ServiceDecision>, RefusalWithShortage> {
         let service = &record.service;
-        if !record.has_edited_request() || has_fixed_address(record) {
+        let is_edited = record.has_edited_request() || has_edited_external_ips(service);
+        if !is_edited || has_fixed_address(record) {
             return Ok(None);
         }
         let Some(pools) = &self.pools else { return Ok(Some(ServiceDecision::PoolsUnknown)) };
-        let Some(Allocation { addresses, pool }) = self.move_target(record, pools, current)? else {
+        let Some(allocation) = self.move_target(record, pools, current)? else {
             return Ok(None);
         };
+        // Without addresses of its own, the Service is decided again as a new one.
+        if allocation.node_pool().is_some() {
+            let write = ServiceWrite::remove_addresses(service);
+            return Ok(Some(ServiceDecision::Write(write, Vec::new())));
+        }
+        let chosen = AllocationRecord::for_allocation(service, &allocation);
+        let Allocation { addresses, pool } = allocation;
         if has_no_late_writes(service) {
             // The fence annotation tells the next leader that a write may be in flight.
             return Ok(Some(ServiceDecision::Write(ServiceWrite::fence(service), addresses)));
         }
-        let chosen = match pool {
-            Some(_) => AllocationRecord::for_pool(service, &addresses),
-            None => AllocationRecord::for_request(service, &addresses),
-        };
         let mut write = ServiceWrite { pool, ..ServiceWrite::adopt(service) };
         write.annotation = Edit::Set(format_address_list(&addresses));
         write.copy_to_load_balancer_ip(service, &addresses);
@@ -55,15 +60,27 @@ impl IpamState {
         pools: &Pools,
         current: &[AddressRequest],
     ) -> Result<Option<Allocation>, RefusalWithShortage> {
-        let requested = self.metallb_addresses(record, pools)?;
-        if !requested.is_empty() {
-            return Ok(Some(Allocation::requested(&requested)));
+        let service = &record.service;
+        let mut other_pool = None;
+        if record.has_edited_request() {
+            let requested = self.metallb_addresses(record, pools)?;
+            if !requested.is_empty() {
+                return Ok(Some(Allocation::requested(&requested)));
+            }
+            other_pool = requested_pool(pools, service)?.filter(|pool| {
+                !current.iter().all(|address| address.vip().is_some_and(|vip| pool.covers(vip)))
+            });
         }
-        let Some(pool) = requested_pool(pools, &record.service)? else { return Ok(None) };
-        if current.iter().all(|address| address.vip().is_some_and(|vip| pool.covers(vip))) {
-            return Ok(None);
+        if other_pool.is_some() || has_edited_external_ips(service) {
+            let external = self.external_addresses(record, pools)?;
+            if !external.is_empty() && external != current {
+                return Ok(Some(Allocation::requested(&external)));
+            }
         }
-        allocate(self, record, pools, &[]).map(Some)
+        match other_pool {
+            Some(_) => allocate_from_any_pool(self, record, pools).map(Some),
+            None => Ok(None),
+        }
     }
 
     /// Returns the former request of a replaced Service that gets `addresses` back, if its manifest has

@@ -61,12 +61,12 @@ impl IpamState {
         }
         for vip in record.owned.iter().copied().filter(|vip| self.keeps(service, *vip)) {
             let was_outside = record.outside_pool.contains(&vip);
-            let is_outside = match is_in_its_pool(service, vip, pools) {
+            let is_outside = match pools.admits_address(service, vip) {
                 Some(true) => false,
                 // A fixed address need not be in a pool. Only the former pools show that it was.
                 Some(false) => {
                     was_outside
-                        || before.is_some_and(|it| is_in_its_pool(service, vip, it) == Some(true))
+                        || before.is_some_and(|it| it.admits_address(service, vip) == Some(true))
                         || self.was_in_pool(service, vip, pools)
                 }
                 None => was_outside,
@@ -112,22 +112,9 @@ impl IpamState {
         pools: &Pools,
     ) -> bool {
         requested_vips(&wanted.addresses).any(|vip| {
-            is_in_its_pool(service, vip, pools) != Some(true)
+            pools.admits_address(service, vip) != Some(true)
                 && (wanted.is_from_pool || self.was_in_pool(service, vip, pools))
         })
-    }
-}
-
-/// Returns whether `vip` is in a pool for `service`. `None`: an invalid pool does not show which addresses it is meant to have.
-fn is_in_its_pool(service: &Service, vip: Vip, pools: &Pools) -> Option<bool> {
-    if let Some(named) = pools.named_covering(vip) {
-        return named.as_ref().ok().map(|pool| pool.rules.admits(service));
-    }
-    match pools.for_namespace(&service.key.namespace) {
-        Some(Ok(pool)) if pool.covers(vip) => Some(true),
-        Some(Err(_)) => None,
-        _ if pools.has_unreadable_addresses() => None,
-        _ => Some(false),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Writes to a Service which of its addresses are from a pool that says where or how they are announced.
+//! Writes to a Service which of its addresses are from a pool with announcement fields.
 //!
 //! A node that cannot read the pools, or has not read the last edit yet, would announce these addresses by its default settings.
 

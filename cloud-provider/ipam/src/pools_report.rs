@@ -2,6 +2,7 @@
 
 use crate::cloud::audit::unused_addresses;
 use crate::cloud::listing::Listing;
+use crate::external_ips::is_only_external;
 use crate::free_addresses::PoolState;
 use crate::service_write::{Edit, ServiceWrite};
 use crate::state::{IpamState, ServiceRecord, Snapshot};
@@ -16,11 +17,18 @@ use types::pools::{ParsePoolsError, Pools, Supply};
 const PENDING_RESERVATION: &str = "will get an address from Equinix Metal: if this takes more than a minute, see its Events, \
                                    and check that kube-vip-cloud-provider is running";
 
+/// Message for a Service whose status lacks the addresses of nodes.
+const PENDING_NODES: &str = "will get the addresses of nodes: if this takes more than a few seconds, check that \
+                             kube-vip-cloud-provider is running, and may patch services/status";
+
 /// The output of `kube-vip-cloud-provider pools`. The JSON form is documented in docs/reference/cli.md.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Report {
     /// The valid pools, with one entry per address family, ordered by key.
     pub pools: Vec<PoolCount>,
+    /// The valid pools with the addresses of nodes, ordered by key.
+    #[serde(rename = "nodePools", skip_serializing_if = "Vec::is_empty")]
+    pub node_pools: Vec<NodePoolUse>,
     /// The invalid pools.
     pub faults: Vec<PoolFault>,
     /// All addresses held by Services, and those of nodes and the control plane that are in a pool, in order.
@@ -33,6 +41,17 @@ pub struct Report {
     /// The reservations of this cluster there, in order; `None` if they were not read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reservations: Option<Vec<CloudReservation>>,
+}
+
+/// A pool with the addresses of nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct NodePoolUse {
+    /// The ConfigMap key.
+    pub pool: String,
+    /// The ports that Services may take.
+    pub ports: Vec<String>,
+    /// The Services that have some, ordered by key.
+    pub services: Vec<Holder>,
 }
 
 /// An address that is reserved at Equinix Metal.
@@ -156,6 +175,7 @@ impl Report {
             has_cloud,
             reservations,
             pools: ipam.pool_counts(),
+            node_pools: ipam.node_pool_uses(),
             faults: ipam.pool_faults().map(pool_fault).collect(),
             addresses: ipam.held_addresses(),
             waiting: ipam.plan_and_list_waiting(),
@@ -170,7 +190,8 @@ impl IpamState {
             let service = &record.service;
             let requests_address =
                 service.address_sources().map_or(true, |named| !named.is_empty());
-            record.held.is_empty()
+            record.held.iter().all(|vip| is_only_external(record, *vip))
+                && service.node_pool().is_none()
                 && !requests_address
                 && self.is_managed(service)
                 && !service.deleting
@@ -202,6 +223,21 @@ impl IpamState {
         let mut counts: Vec<_> = counted.chain(uses_dhcp).collect();
         counts.sort_by(|one, other| (&one.pool, one.family).cmp(&(&other.pool, other.family)));
         counts
+    }
+
+    fn node_pool_uses(&self) -> Vec<NodePoolUse> {
+        let mut uses = Vec::new();
+        for pool in self.pools.iter().flat_map(Pools::valid_named) {
+            let Some(nodes) = &pool.node_pool else { continue };
+            let services = self.records.iter().filter_map(|(key, record)| {
+                let own = record.service.node_pool().filter(|it| pool.name() == Some(&it.pool))?;
+                let (namespace, name) = key.clone().into();
+                Some(Holder { namespace, name, ports: own.ports.clone() })
+            });
+            let (pool, ports) = (pool.key.clone(), nodes.describe_ports());
+            uses.push(NodePoolUse { pool, ports, services: services.collect() });
+        }
+        uses
     }
 
     fn held_addresses(&self) -> Vec<HeldAddress> {
@@ -241,7 +277,8 @@ impl IpamState {
         let services_without_address: BTreeSet<_> =
             self.services_without_address().into_iter().collect();
         let has_cloud = self.cloud.is_some();
-        let plan = self.plan();
+        self.plan();
+        let plan = &self.plan;
         let refused = plan.refusals.iter().map(|(key, refusal)| {
             waiting_service(key, refusal.reason.to_string(), refusal.message.clone())
         });
@@ -249,8 +286,9 @@ impl IpamState {
             services_without_address.iter().filter(|key| !plan.refusals.contains_key(*key));
         let pending = accepted.filter_map(|key| {
             let from_pool = plan.writes.get(key).and_then(pending_assignment_message);
-            let message =
-                from_pool.or_else(|| has_cloud.then(|| PENDING_RESERVATION.to_owned()))?;
+            let on_nodes = self.node_ports.members.contains_key(key).then_some(PENDING_NODES);
+            let other = on_nodes.or(has_cloud.then_some(PENDING_RESERVATION));
+            let message = from_pool.or(other.map(str::to_owned))?;
             Some(waiting_service(key, "Pending".to_owned(), message))
         });
         let mut all: Vec<_> = refused.chain(pending).collect();

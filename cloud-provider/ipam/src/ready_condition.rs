@@ -1,10 +1,11 @@
 //! The provider's part of the condition `kube-vip.io/Ready`: its refusals, and that no node does anything. Whatever a node knows
-//! takes precedence.
+//! takes precedence. For a Service with the addresses of nodes the provider alone writes it, together with them.
 
+use crate::node_addresses::{NO_ENDPOINTS, NO_NODES, NodeStatus};
 use crate::state::IpamState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::kubernetes::{ResourceVersion, Service, ServiceKey, ServiceType};
+use types::kubernetes::{Ingress, ResourceVersion, Service, ServiceKey, ServiceType};
 use types::ready::{Problem, Ready};
 use types::state_machine::Time;
 use types::status_conditions::StatusConditions;
@@ -17,10 +18,12 @@ pub const LEASE_READ_INTERVAL: Duration = Duration::from_secs(20);
 const MAX_UNRENEWED_READS: u32 = 3;
 /// Time that nodes get for a Service. They report their own reasons after ten seconds.
 const NODE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Time that they get to give a Service the control-plane address, before its refusal is reported.
+const CONTROL_PLANE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Nodes that have written another status within this time may only be busy.
 const BUSY_TIME: Duration = Duration::from_secs(3);
-/// Limit of the wait for busy nodes.
-const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
+/// Limit of the further wait for busy nodes.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(285);
 
 const NO_ANNOUNCER: &str = "NoAnnouncer";
 const ANNOUNCER_STOPPED: &str = "AnnouncerStopped";
@@ -32,6 +35,8 @@ pub struct ReadyWrite {
     pub version: ResourceVersion,
     /// The whole list.
     pub conditions: StatusConditions,
+    /// New value of `status.loadBalancer.ingress`; `None`: unchanged.
+    pub ingress: Option<Vec<Ingress>>,
 }
 
 /// What the Lease for Services says of the nodes.
@@ -58,8 +63,8 @@ pub struct ReadyConditions {
     announcers: Announcers,
     lease_version: Option<String>,
     unrenewed_reads: u32,
-    /// Since when each Service waits for the nodes. It is overdue if it is not in `queue`.
-    waiting_since: BTreeMap<ServiceKey, Time>,
+    /// Until when each Service waits for the nodes or its pods. It is overdue if it is not in `queue`.
+    waiting_until: BTreeMap<ServiceKey, Time>,
     queue: BTreeSet<(Time, ServiceKey)>,
     /// For Services whose address write is rejected, the first such error. Each write of the condition
     /// leads to another attempt, so a text that varies must not lead to another write.
@@ -74,17 +79,44 @@ impl ReadyConditions {
         if !ipam.plan.writes.contains_key(key) {
             self.rejections.remove(key);
         }
-        let waits = self.wanted(ipam, key).is_some_and(|(service, wanted)| {
-            wanted.waits_for_nodes && service.ready() != wanted.ready.as_ref()
-        });
-        if !waits {
-            if let Some(since) = self.waiting_since.remove(key) {
-                self.queue.remove(&(since, key.clone()));
+        match self.waiting_time(ipam, key) {
+            None => {
+                if let Some(until) = self.waiting_until.remove(key) {
+                    self.queue.remove(&(until, key.clone()));
+                }
             }
-        } else if !self.waiting_since.contains_key(key) {
-            self.waiting_since.insert(key.clone(), now);
-            self.queue.insert((now, key.clone()));
+            Some(time) if !self.waiting_until.contains_key(key) => {
+                self.waiting_until.insert(key.clone(), now + time);
+                self.queue.insert((now + time, key.clone()));
+            }
+            Some(_) => {}
         }
+    }
+
+    /// Returns how long the problem of the Service `key` is not reported; `None` if it has none that may pass.
+    fn waiting_time(&self, ipam: &IpamState, key: &ServiceKey) -> Option<Duration> {
+        if let Some(status) = ipam.node_status(&ipam.records.get(key)?.service) {
+            return status.ready?.problem().map(|_| NODE_TIMEOUT);
+        }
+        let (service, wanted) = self.wanted(ipam, key)?;
+        if !wanted.waits_for_nodes || service.ready() == wanted.ready.as_ref() {
+            return None;
+        }
+        Some(if ipam.awaits_control_plane_address(key) {
+            CONTROL_PLANE_TIMEOUT
+        } else {
+            NODE_TIMEOUT
+        })
+    }
+
+    fn is_waiting(&self, key: &ServiceKey) -> bool {
+        self.waiting_until.get(key).is_some_and(|until| self.queue.contains(&(*until, key.clone())))
+    }
+
+    /// Returns whether the refusal of the Service `key` gets no Event yet, because a node may end it.
+    #[must_use]
+    pub fn holds_back_refusal(&self, ipam: &IpamState, key: &ServiceKey) -> bool {
+        self.is_waiting(key) && ipam.awaits_control_plane_address(key)
     }
 
     /// Takes note that the API server rejects the planned write of the Service `key`.
@@ -135,9 +167,9 @@ impl ReadyConditions {
     /// Returns when [`Self::pop_overdue`] has a Service.
     #[must_use]
     pub fn next_timeout(&self) -> Option<Time> {
-        let (since, _) = self.queue.first()?;
+        let (until, _) = self.queue.first()?;
         let busy_until = self.last_node_write_at.map_or(Time::START, |time| time + BUSY_TIME);
-        Some((*since + NODE_TIMEOUT).max(busy_until).min(*since + BUSY_TIMEOUT))
+        Some((*until).max(busy_until).min(*until + BUSY_TIMEOUT))
     }
 
     /// Returns a Service that has waited long enough for the nodes.
@@ -149,23 +181,33 @@ impl ReadyConditions {
     /// Returns the write that the Service `key` needs now.
     #[must_use]
     pub fn write(&self, ipam: &IpamState, key: &ServiceKey) -> Option<ReadyWrite> {
-        let (service, ready) = self.due(ipam, key)?;
         // Two writes for one version would conflict, and addresses come first.
-        let awaits_write = ipam.plan.writes.contains_key(key) && !self.rejections.contains_key(key);
-        if service.has_ready(ready.as_ref()) || awaits_write {
+        if ipam.plan.writes.contains_key(key) && !self.rejections.contains_key(key) {
+            return None;
+        }
+        let service = &ipam.records.get(key)?.service;
+        if let Some(status) = ipam.node_status(service) {
+            return node_status_write(service, status);
+        }
+        let (service, ready) = self.due(ipam, key)?;
+        if service.has_ready(ready.as_ref()) {
             return None;
         }
         let mut conditions = service.conditions.as_deref().cloned().unwrap_or_default();
         conditions.set_ready(ready);
-        Some(ReadyWrite { version: service.version.clone(), conditions })
+        Some(ReadyWrite { version: service.version.clone(), conditions, ingress: None })
     }
 
     /// Returns the Warning for a Service that no node attends to. It does not depend on the right to write the status.
     #[must_use]
     pub fn warning(&self, ipam: &IpamState, key: &ServiceKey) -> Option<Problem> {
-        let (_, ready) = self.due(ipam, key)?;
+        let ready = match ipam.node_status(&ipam.records.get(key)?.service) {
+            Some(status) => status.ready.filter(|_| !self.is_waiting(key)),
+            None => self.due(ipam, key)?.1,
+        };
         let problem = ready?.problem()?.clone();
-        [NO_ANNOUNCER, ANNOUNCER_STOPPED].contains(&problem.reason.as_str()).then_some(problem)
+        let reasons = [NO_ANNOUNCER, ANNOUNCER_STOPPED, NO_ENDPOINTS, NO_NODES];
+        reasons.contains(&problem.reason.as_str()).then_some(problem)
     }
 
     fn due<'a>(
@@ -174,8 +216,7 @@ impl ReadyConditions {
         key: &ServiceKey,
     ) -> Option<(&'a Service, Option<Ready>)> {
         let (service, wanted) = self.wanted(ipam, key)?;
-        let since = self.waiting_since.get(key);
-        let is_overdue = since.is_some_and(|since| !self.queue.contains(&(*since, key.clone())));
+        let is_overdue = self.waiting_until.contains_key(key) && !self.is_waiting(key);
         if wanted.waits_for_nodes && !is_overdue && service.ready() != wanted.ready.as_ref() {
             return None;
         }
@@ -218,7 +259,8 @@ impl ReadyConditions {
             return None;
         }
         if let Some(refusal) = ipam.plan.refusals.get(key) {
-            return now(Some(Ready::from_provider(&refusal.reason.to_string(), &refusal.message)));
+            let ready = Some(Ready::from_provider(&refusal.reason.to_string(), &refusal.message));
+            return if ipam.awaits_control_plane_address(key) { later(ready) } else { now(ready) };
         }
         if let Some(rejection) = self.rejections.get(key) {
             return now(Some(rejection.clone()));
@@ -228,6 +270,26 @@ impl ReadyConditions {
         }
         if is_own { later(None) } else { None }
     }
+}
+
+/// Returns the write that gives `service` the `status`, unless it has that.
+fn node_status_write(service: &Service, status: NodeStatus) -> Option<ReadyWrite> {
+    let NodeStatus { record, ready } = status;
+    if service.node_pool() == record.as_ref() && service.has_ready(ready.as_ref()) {
+        return None;
+    }
+    let ingress = record.as_ref().map(|record| record.ingress.clone()).unwrap_or_default();
+    let known = service.conditions.as_deref().cloned().unwrap_or_default();
+    // What nodes have recorded was about the addresses that it had before.
+    let mut conditions = StatusConditions {
+        node_pool: record.map(Box::new),
+        ready: known.ready,
+        ready_since: known.ready_since,
+        others: known.others,
+        ..StatusConditions::default()
+    };
+    conditions.set_ready(ready);
+    Some(ReadyWrite { version: service.version.clone(), conditions, ingress: Some(ingress) })
 }
 
 fn no_announcer() -> Ready {

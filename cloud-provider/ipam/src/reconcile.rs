@@ -1,6 +1,8 @@
 //! Reconciles one Service at a time: decides whether it is up to date, needs a write, or is refused.
 
-use crate::allocate::{AddressField, Allocation, allocate, parse_requested_addresses};
+use crate::allocate::{
+    AddressField, Allocation, allocate, allocate_from_any_pool, parse_requested_addresses,
+};
 use crate::allocation_record::{AllocationRecord, missing_family, spec_agrees};
 use crate::free_addresses::Reserver;
 use crate::plan::Plan;
@@ -20,6 +22,8 @@ pub(crate) enum ServiceDecision {
     UpToDate(Vec<AddressRequest>),
     /// The Service needs this write, and then has these addresses.
     Write(ServiceWrite, Vec<AddressRequest>),
+    /// The Service gets the addresses of the nodes of the pool with this name.
+    OnNodes(String),
     /// The Service gets no address.
     Refused(RefusalWithShortage),
     /// The Service needs a pool, and the pools are not known yet.
@@ -33,7 +37,7 @@ impl IpamState {
     /// addresses in use must be known before any is assigned. After that it has only fencing updates, until no write
     /// of a previous leader can succeed any more.
     pub fn plan(&mut self) -> &Plan {
-        if !(self.is_synced() && self.pending_fences.is_empty()) {
+        if !self.is_planning() {
             return &self.plan;
         }
         self.release_forbidden_addresses();
@@ -117,16 +121,21 @@ impl IpamState {
         } else {
             self.fill_from_pool(record, &specified)?
         };
-        let Some(Allocation { addresses, pool }) = allocation else {
-            return Ok(ServiceDecision::PoolsUnknown);
-        };
-        let chosen = if !specified.is_empty() {
-            record_for_spec(service, &addresses)
-        } else if pool.is_some() {
-            AllocationRecord::for_pool(service, &addresses)
+        let Some(allocation) = allocation else { return Ok(ServiceDecision::PoolsUnknown) };
+        if let Some(name) = allocation.node_pool() {
+            return Ok(ServiceDecision::OnNodes(name.to_owned()));
+        }
+        let mut chosen = if specified.is_empty() {
+            AllocationRecord::for_allocation(service, &allocation)
         } else {
-            AllocationRecord::for_request(service, &addresses)
+            record_for_spec(service, &allocation.addresses)
         };
+        // If `spec.externalIPs` was edited with a replacement, the Service moves with the next write.
+        if chosen.is_from_pool {
+            chosen.external_ips =
+                record.external_ips_before_replacement.unwrap_or(chosen.external_ips);
+        }
+        let Allocation { addresses, pool } = allocation;
         let mut write = ServiceWrite { pool, ..ServiceWrite::adopt(service) };
         write.annotation = Edit::Set(format_address_list(&addresses));
         if specified.is_empty() {
@@ -143,8 +152,8 @@ impl IpamState {
         Ok(ServiceDecision::Write(write, addresses))
     }
 
-    /// Returns the addresses in the annotation of MetalLB, else those in the status, else new ones. `None`: the pools are not
-    /// known yet.
+    /// Returns the addresses in the annotation of MetalLB, else those in the status, else those in
+    /// `spec.externalIPs`, else new ones. `None`: the pools are not known yet.
     fn choose_addresses(
         &self,
         record: &ServiceRecord,
@@ -161,10 +170,17 @@ impl IpamState {
                 return Ok(Some(Allocation::requested(&requested)));
             }
         }
+        if let Some(allocation) = self.present_node_pool(service, pools)? {
+            return Ok(Some(allocation));
+        }
         let mut addresses = adopted?;
         let Some(pool) = requested_vips(&addresses).find_map(|vip| pool_of(pools, service, vip))
         else {
-            return allocate(self, record, pools, &[]).map(Some);
+            let external = self.external_addresses(record, pools)?;
+            if !external.is_empty() {
+                return Ok(Some(Allocation::requested(&external)));
+            }
+            return allocate_from_any_pool(self, record, pools).map(Some);
         };
         let allow_missing = service.family_policy == FamilyPolicy::PreferDualStack;
         if missing_family(service, &addresses).is_some()
@@ -277,8 +293,14 @@ impl IpamState {
         self.plan.writes.remove(key);
         self.changed.insert(key.clone());
         let (mut shortage, mut refusal) = (None, None);
+        let node_pool = match &decision {
+            ServiceDecision::OnNodes(name) => Some(name.clone()),
+            ServiceDecision::Refused(_) | ServiceDecision::PoolsUnknown => self.kept_node_pool(key),
+            ServiceDecision::UpToDate(_) | ServiceDecision::Write(..) => None,
+        };
+        self.set_node_pool(key, node_pool);
         let decided = match decision {
-            ServiceDecision::PoolsUnknown => Vec::new(),
+            ServiceDecision::OnNodes(_) | ServiceDecision::PoolsUnknown => Vec::new(),
             ServiceDecision::Refused(denial) => {
                 refusal = Some(denial.refusal);
                 shortage = denial.shortage.map(|shortage| *shortage);
@@ -328,6 +350,7 @@ impl IpamState {
             }
             let addresses = service.requested_addresses().unwrap_or_default();
             if self.plan.unmet_requests.contains_key(key)
+                || !service.options.external_ips.is_empty()
                 || missing_family(service, &addresses).is_some()
                 || self.occupied_address(record).is_some()
                 || self.has_outdated_pool_record(service, &addresses)

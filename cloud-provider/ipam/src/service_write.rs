@@ -160,6 +160,15 @@ impl ServiceWrite {
         }
     }
 
+    /// Removes the addresses of `service`, and all that is recorded about them.
+    pub(crate) fn remove_addresses(service: &Service) -> Self {
+        Self {
+            annotation: Edit::remove_if(service.loadbalancer_ips.is_some()),
+            load_balancer_ip: Edit::remove_if(service.load_balancer_ip.is_some()),
+            ..Self::remove_records(service)
+        }
+    }
+
     /// Removes everything that a load balancer controller has added to `service`. A `spec.loadBalancerIP` set by the
     /// user stays.
     pub(crate) fn clean_up(service: &Service) -> Self {

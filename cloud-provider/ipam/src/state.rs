@@ -2,8 +2,11 @@
 
 use crate::allocation_record::{accepted_vips, has_edited_annotation};
 use crate::cloud_needs::{CloudNeeds, requests_nothing};
+use crate::external_ips::external_ips_hash;
 use crate::free_addresses::{AddressUsage, PoolState, Reserver};
 use crate::missing_config_map::ConfigMapHints;
+use crate::node_addresses::{NodeInfo, NodeView, ReadyPods};
+use crate::node_pools::NodePorts;
 use crate::plan::Plan;
 use crate::pool_choice::AutomaticPools;
 use crate::port_ranges::PortRanges;
@@ -23,6 +26,7 @@ use types::kubernetes::{
     ObjectKey, ResourceVersion, Service, ServiceKey, ServicePort, ServiceType,
 };
 use types::labels::Labels;
+use types::limits::MAX_ADDRESSES;
 use types::pools::{ParsePoolsError, Pools};
 
 /// The latest known state of the cluster, and all decisions that the watch has not confirmed yet.
@@ -42,6 +46,8 @@ pub struct IpamState {
     pub(crate) automatic_pools: AutomaticPools,
     pub(crate) before_pools: BeforePools,
     pub(crate) sharing_keys: SharingKeys,
+    pub(crate) node_ports: NodePorts,
+    pub(crate) node_view: NodeView,
     /// Whether all Services have been listed.
     pub(crate) services_synced: bool,
     /// Whether all reserved addresses have been listed.
@@ -93,6 +99,8 @@ pub(crate) struct ServiceRecord {
     /// `None` also if neither version requests anything. Without it, a leftover annotation of MetalLB
     /// would look like the request of a new Service.
     pub(crate) request_before_replacement: Option<String>,
+    /// The [`external_ips_hash`] before such a replacement, until the Service has addresses again.
+    pub(crate) external_ips_before_replacement: Option<u32>,
     /// Whether this provider has ever managed it.
     pub(crate) was_managed: bool,
 }
@@ -146,6 +154,9 @@ impl IpamState {
                 self.apply_reserved(reserver, addresses)
             }
             Event::ReservedAddressesSynced => self.reserved_synced = true,
+            Event::NodeChanged(name, node) => self.apply_node(name, node),
+            Event::NodesSynced => self.mark_nodes_synced(),
+            Event::ReadyPodsChanged(ready_pods) => self.apply_ready_pods(ready_pods),
             Event::PoolsForbidden => {
                 if self.before_pools == BeforePools::Wait {
                     self.before_pools = BeforePools::ServeFixedAddresses;
@@ -173,6 +184,11 @@ impl IpamState {
     #[must_use]
     pub const fn is_synced(&self) -> bool {
         self.services_synced && self.reserved_synced
+    }
+
+    /// Returns whether Services are reconciled: all is listed, and no former leader can write any more.
+    pub(crate) fn is_planning(&self) -> bool {
+        self.is_synced() && self.pending_fences.is_empty()
     }
 
     /// Returns the plan as of the last [`IpamState::plan`].
@@ -251,6 +267,7 @@ impl IpamState {
         // A Service that was replaced by its manifest has lost what this provider wrote, and gets the same addresses again.
         let awaits_addresses = self.is_managed(&service) && requests_nothing(&service);
         let was_fenced = self.end_fencing(&key);
+        self.hold_recorded_ports(&service);
         self.upsert_service_record(service);
         // Planned addresses stay held until the Service is reconciled again: the watch may lag behind a successful
         // write.
@@ -325,6 +342,7 @@ impl IpamState {
         if let (Some(record), Some(cloud)) = (self.records.remove(key), &mut self.cloud) {
             cloud.remove_service(key, record.was_managed);
         }
+        self.set_node_pool(key, None);
     }
 
     fn apply_pools(&mut self, pools: Pools) {
@@ -337,6 +355,7 @@ impl IpamState {
         self.update_port_tracking();
         self.to_reconcile.extend(self.plan.refusals.keys().cloned());
         self.to_reconcile.append(&mut self.waiting_for_pools);
+        self.to_reconcile.extend(self.node_ports.members.keys().cloned());
         self.requeue_wrong_marks();
         self.requeue_dependent_on_pools();
         self.update_outside_pool_warnings(before.as_ref());
@@ -380,8 +399,12 @@ impl IpamState {
     }
 
     /// Returns the addresses in the fields of a Service, and those that it waits for by the annotation of MetalLB.
+    /// kube-proxy takes the traffic for `spec.externalIPs`, so these are held whether or not they count as a request.
     fn claimed_vips(&self, service: &Service) -> BTreeSet<Vip> {
         let mut vips = visible_vips(service);
+        if self.is_managed(service) && !service.deleting {
+            vips.extend(service.options.external_ips.iter().take(MAX_ADDRESSES));
+        }
         let Some(annotation) = metallb_ips(service) else { return vips };
         let is_edited =
             recorded_request(service).is_some_and(|former| has_new_request(service, former));
@@ -493,6 +516,7 @@ impl ServiceRecord {
             outside_pool: SortedVecSet::default(),
             never_reported: SortedVecSet::default(),
             request_before_replacement: None,
+            external_ips_before_replacement: None,
         }
     }
 
@@ -519,6 +543,11 @@ impl ServiceRecord {
         self.never_reported.retain(|vip| !service.has_in_status(*vip));
         self.record_new_ports(&service);
         self.keep_request_if_replaced(&service);
+        if service.loadbalancer_ips.is_some() {
+            self.external_ips_before_replacement = None;
+        } else if self.service.loadbalancer_ips.is_some() {
+            self.external_ips_before_replacement = Some(external_ips_hash(&self.service));
+        }
         // An address that the user has given up is free for a request, so that two Services can swap theirs.
         if has_edited_annotation(&service) {
             let annotated = annotated_vips(&service);
@@ -609,6 +638,12 @@ pub enum Event {
     FencingExpired(ServiceKey, ResourceVersion),
     /// All reserved addresses that can be read have been listed. Nothing is planned before.
     ReservedAddressesSynced,
+    /// The Node with this name was added or changed; `None`: it was deleted.
+    NodeChanged(String, Option<NodeInfo>),
+    /// All existing Nodes have been listed.
+    NodesSynced,
+    /// Complete set for the Services of [`IpamState::services_that_follow_pods`].
+    ReadyPodsChanged(ReadyPods),
 }
 
 // The state of a cluster at one moment, for the commands `pools` and `check`.

@@ -3,6 +3,7 @@
 use crate::allocation_record::{
     AllocationRecord, labels_hash, missing_family, sharing_key_hash, spec_agrees,
 };
+use crate::external_ips::{external_ips_hash, unmet_external_ips};
 use crate::pool_choice::{candidate_pools, key_of, unknown_pool_refusal};
 use crate::reconcile::ServiceDecision;
 use crate::request::{current_request, metallb_ips, pool_request};
@@ -29,7 +30,9 @@ impl IpamState {
         let (write, addresses) = match decision {
             ServiceDecision::UpToDate(addresses) => (&unchanged, addresses),
             ServiceDecision::Write(write, addresses) => (write, addresses),
-            ServiceDecision::Refused(_) | ServiceDecision::PoolsUnknown => return None,
+            ServiceDecision::OnNodes(_)
+            | ServiceDecision::Refused(_)
+            | ServiceDecision::PoolsUnknown => return None,
         };
         let mut listed = service.dns_names();
         if !addresses.is_empty() {
@@ -48,6 +51,10 @@ impl IpamState {
             };
             let unmet_addresses = self.unmet_addresses(record, pools, addresses);
             causes.extend(unmet_addresses.or_else(|| unmet_pool(service, pools, addresses)));
+            // A replaced Service moves with the next write.
+            if chosen.as_ref().is_none_or(|it| it.external_ips == external_ips_hash(service)) {
+                causes.extend(unmet_external_ips(service, pools, addresses));
+            }
             let is_new = requested_vips(addresses).all(|vip| !service.has_in_status(vip));
             if write.pool.is_some() && is_new {
                 causes.extend(self.unmet_sharing_key(service, addresses));

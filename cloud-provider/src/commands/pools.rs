@@ -11,7 +11,7 @@ use crate::reserved_addresses::{
 use futures::future::{OptionFuture, join_all};
 use ipam::cloud::listing::Listing;
 use ipam::free_addresses::Reserver;
-use ipam::pools_report::{HeldAddress, PoolCount, Report, WaitingService};
+use ipam::pools_report::{HeldAddress, NodePoolUse, PoolCount, Report, WaitingService};
 use ipam::state::{Event, Snapshot};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Node};
@@ -33,7 +33,7 @@ use std::process::ExitCode;
 use tokio::time::timeout;
 use types::address::Vip;
 use types::define_settings;
-use types::kubernetes::ObjectKey;
+use types::kubernetes::{ObjectKey, format_port_list};
 use types::labels::Labels;
 use types::settings::parse_go_bool;
 
@@ -98,13 +98,17 @@ async fn run(invocation: Invocation<'_>) -> ExitCode {
 /// waiting Services.
 pub(super) fn text_report(report: &Report, summary: bool) -> String {
     let mut parts = Vec::new();
-    if report.pools.is_empty() && report.faults.is_empty() {
+    if report.pools.is_empty() && report.node_pools.is_empty() && report.faults.is_empty() {
         parts.push("No address pools.\n".to_owned());
     }
     if !report.pools.is_empty() {
         let rows: Vec<_> = report.pools.iter().map(pool_row).collect();
         let notes = if rows.iter().all(|[.., note]| note.is_empty()) { "" } else { "NOTE" };
         parts.push(format_table(["POOL", "FAMILY", "SIZE", "USED", "FREE", notes], &rows));
+    }
+    if !report.node_pools.is_empty() {
+        let rows: Vec<_> = report.node_pools.iter().map(node_pool_row).collect();
+        parts.push(format_table(["POOL", "PORTS OF NODES", "HOLDERS"], &rows));
     }
     if !report.faults.is_empty() {
         let rows: Vec<_> =
@@ -146,6 +150,15 @@ fn pool_row(count: &PoolCount) -> [String; 6] {
     [count.pool.clone(), count.family.to_string(), size, used, free, notes.join("; ")]
 }
 
+fn node_pool_row(pool: &NodePoolUse) -> [String; 3] {
+    let holders = pool.services.iter().map(|service| {
+        format!("{}/{} ({})", service.namespace, service.name, format_port_list(&service.ports))
+    });
+    let holders = holders.collect::<Vec<_>>().join(", ");
+    let holders = if holders.is_empty() { "(none)".to_owned() } else { holders };
+    [pool.pool.clone(), pool.ports.join(","), holders]
+}
+
 /// Returns the table of addresses with one line per holder. Each line is complete, so that `grep` works.
 fn address_table(report: &Report) -> Option<String> {
     let reservations = report.reservations.iter().flatten();
@@ -170,7 +183,7 @@ fn holder_rows(held: &HeldAddress, is_reserved: bool) -> Vec<[String; 4]> {
         |holder: String, ports: String| [held.address.to_string(), pools.clone(), holder, ports];
     let shared = held.services.len() > 1;
     let services = held.services.iter().map(|service| {
-        let ports = service.ports.iter().map(|port| format!("{}/{}", port.port, port.protocol));
+        let ports = service.ports.iter().map(ToString::to_string);
         let ports: Vec<_> = ports.filter(|_| shared).collect();
         row(format!("{}/{}", service.namespace, service.name), ports.join(","))
     });

@@ -34,8 +34,7 @@ pub(super) fn add_service(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>, chai
         chain.is_left_alone = !service.ingress.is_empty() || !subject.facts.host_names.is_empty();
         link
     } else {
-        let ports = service.ports.iter().map(|it| format!("{}/{}", it.port, it.protocol));
-        Link::ok(format!("type LoadBalancer, ports {}", short_list(ports)))
+        Link::ok(format!("type LoadBalancer, ports {}", short_list(&service.ports)))
     };
     chain.add(LinkName::Service, link);
     // 0.4.0 does not report it, and the condition has room for only one problem.
@@ -141,6 +140,8 @@ pub(super) fn add_address(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>, chai
         Link::fails("AddressInvalid", format!("{error}: correct the annotation {LOADBALANCER_IPS}"))
     } else if !subject.addresses.is_empty() {
         Link::ok(short_list(&subject.addresses))
+    } else if subject.is_followed() {
+        Link::fails("NoAddress", "the controller of its class has written none into its status")
     } else if subject.facts.has_dynamic_address() {
         // The link that knows why comes later, or adds to this one.
         Link::unknown("it is to come from DHCP or DNS, and is not in the status")

@@ -5,7 +5,6 @@ use crate::facts::answers::{Group, GroupAddress, Session};
 use crate::output::{Level, count};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use types::annotations::WITHOUT_ENDPOINTS;
 use types::kubernetes::TrafficPolicy;
 use types::pools::{AnnounceMode, PeerAddress};
 use types::text::short_list;
@@ -18,7 +17,17 @@ impl Subject<'_> {
 
     fn is_left_unannounced(&self) -> bool {
         let reason = self.facts.condition.as_ref().map(|condition| condition.reason.as_str());
-        self.mode_of_pool() == Some(AnnounceMode::None) || reason == Some("Allocated")
+        self.mode_of_pool() == Some(AnnounceMode::None)
+            || reason == Some("Allocated")
+            || self.is_on_nodes()
+    }
+
+    fn is_on_nodes(&self) -> bool {
+        self.facts.service.node_pool().is_some()
+    }
+
+    fn is_on_control_plane(&self) -> bool {
+        !self.facts.service.control_plane_vips().is_empty()
     }
 
     fn uses_bgp(&self) -> bool {
@@ -31,6 +40,9 @@ pub(super) fn add_candidates(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>, c
     let facts = diagnosis.facts;
     let all = subject.announcers.iter().map(|(health, _)| health);
     let faults = all.clone().flat_map(|health| health.faults.iter().cloned());
+    if subject.is_on_nodes() {
+        return chain.add(LinkName::Candidates, Link::skipped("it has the addresses of nodes"));
+    }
     let mut link = if facts.workloads.is_none() {
         Link::unknown("the pods of kube-vip cannot be listed")
     } else if subject.announcers.is_empty() {
@@ -99,7 +111,7 @@ pub(super) fn add_endpoints(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>, ch
             ))
         }
         Some(_) if service.options.without_endpoints && !is_local => {
-            Link::ok(format!("none is ready, which {WITHOUT_ENDPOINTS} allows"))
+            Link::ok("none is ready, and it is announced without any")
         }
         Some(it) if it.total > 0 => Link::fails(
             "NoEndpoints",
@@ -124,6 +136,14 @@ pub(super) fn add_owner(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>, chain:
     let Some(address) = subject.addresses.first().filter(|_| !subject.is_left_unannounced()) else {
         return chain.add(LinkName::Owner, Link::skipped("nothing is announced"));
     };
+    if subject.is_on_control_plane() {
+        let mut leases = diagnosis.facts.control_plane_leases.iter();
+        let lease = leases.find(|lease| lease.addresses.iter().any(|vip| vip.ip() == *address));
+        chain.owner = lease.map(|lease| lease.holder.clone());
+        let owner = chain.owner.as_deref().unwrap_or("a control plane");
+        let link = Link::ok(format!("{owner}, by the election of the control plane"));
+        return chain.add(LinkName::Owner, link);
+    }
     let group = group_of(diagnosis, *address);
     let routed = diagnosis.statuses.iter().find_map(|(_, status)| status.routed.get(address));
     chain.owner = group.and_then(|(group, _)| group.owner.as_ref()).or(recorded).cloned();
@@ -184,6 +204,8 @@ pub(super) fn add_routes(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>, chain
         .any(|(name, link)| link.level == Level::Fails && *name != LinkName::Routes);
     let address = subject.addresses.first().copied();
     let link = match address {
+        _ if subject.is_on_nodes() => Link::skipped("those that lead to the nodes"),
+        _ if subject.is_on_control_plane() => Link::skipped("those of the control-plane address"),
         _ if subject.is_left_unannounced() => Link::skipped("its pool has announce: none"),
         Some(_) if subject.uses_bgp() && !is_broken_before => bgp_routes(diagnosis, subject),
         Some(address) if !is_broken_before => match group_of(diagnosis, address) {
@@ -257,7 +279,9 @@ pub(super) fn add_status(subject: &Subject<'_>, chain: &mut Chain) {
         foreign.map(ToString::to_string).chain(facts.host_names.clone()).collect();
     let is_ours_to_write = subject.announcers.iter().all(|(_, settings)| settings.writes_status);
     let lacks_address = subject.addresses.iter().any(|address| !published.contains(address));
-    let link = if !is_ours_to_write {
+    let link = if subject.is_followed() {
+        Link::skipped("the controller of its class writes it")
+    } else if !is_ours_to_write {
         Link::skipped("kube-vip leaves it to another controller (disable_service_updates)")
     } else if !foreign.is_empty() && !facts.other_writers.is_empty() {
         let (writers, foreign) = (short_list(&facts.other_writers), short_list(foreign));

@@ -56,6 +56,11 @@ impl Plan {
         let witness = informed.next().filter(|_| service.service.options.vip_host.is_none());
         let moves = match &chain.owner {
             _ if options.watch => Vec::new(),
+            _ if !service.service.control_plane_vips().is_empty() => {
+                return Err(format!(
+                    "a cordon does not move the control-plane address {address}: use --watch"
+                ));
+            }
             Some(owner) => moves(facts, owner, address)?,
             None => return Err(format!("{address} has no single owner to cordon: use --watch")),
         };

@@ -325,6 +325,8 @@ pub(crate) struct ServiceSettings {
     /// Empty: none.
     pub(crate) class: String,
     pub(crate) serves_without_class: bool,
+    /// Classes whose addresses it announces from the status.
+    pub(crate) followed_classes: Vec<String>,
     /// Empty: all.
     pub(crate) namespace: String,
     pub(crate) writes_status: bool,
@@ -338,6 +340,7 @@ impl Default for ServiceSettings {
             is_known: true,
             class: DEFAULT_CLASS.to_owned(),
             serves_without_class: true,
+            followed_classes: Vec::new(),
             namespace: String::new(),
             writes_status: true,
             bgp: false,
@@ -365,7 +368,10 @@ impl ServiceSettings {
         let namespace = container.variable("svc_namespace");
         let bgp = switch("bgp", "bgp_enable", false);
         let routing_table = switch("table", "vip_routingtable", false);
+        let followed = container.setting("lbClassesFromStatus", "lb_classes_from_status");
+        let followed = followed.unwrap_or_default().split(',').map(|name| name.trim().to_owned());
         Some(Self {
+            followed_classes: followed.collect(),
             is_known: class.is_some() && namespace.is_some(),
             class: class_name.to_owned(),
             serves_without_class: !switch("lbClassOnly", "lb_class_only", false)
@@ -381,8 +387,12 @@ impl ServiceSettings {
         !self.is_known || class.map_or(self.serves_without_class, |class| class == self.class)
     }
 
+    pub(crate) fn follows(&self, service: &Service) -> bool {
+        service.load_balancer_class.as_ref().is_some_and(|it| self.followed_classes.contains(it))
+    }
+
     pub(crate) fn serves(&self, service: &Service) -> bool {
-        self.serves_class(service.load_balancer_class.as_deref())
+        (self.serves_class(service.load_balancer_class.as_deref()) || self.follows(service))
             && (self.namespace.is_empty() || *self.namespace == *service.key.namespace)
     }
 }

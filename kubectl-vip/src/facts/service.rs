@@ -12,7 +12,7 @@ use types::kubernetes::{Protocol, Service};
 use types::ready::READY;
 
 /// The reasons of a true condition that are no warning.
-const GOOD_REASONS: [&str; 2] = ["Announced", "Allocated"];
+const GOOD_REASONS: [&str; 3] = ["Announced", "Allocated", "OnNodes"];
 
 /// A Service of any type.
 #[derive(Debug, Clone)]
@@ -86,7 +86,8 @@ impl ServiceFacts {
 
     /// Returns the addresses in its status.
     pub(crate) fn published(&self) -> Vec<IpAddr> {
-        self.service.ingress.iter().map(|entry| entry.ip).collect()
+        let of_nodes = self.service.node_pool().into_iter().flat_map(|record| &record.ingress);
+        self.service.ingress.iter().chain(of_nodes).map(|entry| entry.ip).collect()
     }
 
     /// Returns whether an address comes from DHCP or DNS, so that only the status has it.
@@ -97,7 +98,7 @@ impl ServiceFacts {
 
     /// Returns the addresses that it was given or asks for.
     pub(crate) fn addresses(&self) -> Vec<IpAddr> {
-        if self.has_dynamic_address() {
+        if self.has_dynamic_address() || self.service.node_pool().is_some() {
             return self.published();
         }
         let requests = self.service.requested_addresses().unwrap_or_default();

@@ -188,6 +188,12 @@ impl FromStr for HealthUrl {
 }
 
 impl HealthUrl {
+    /// Returns its port, or that of its scheme.
+    #[must_use]
+    pub fn port(&self) -> u16 {
+        self.0.port_u16().unwrap_or(if self.0.scheme_str() == Some("http") { 80 } else { 443 })
+    }
+
     /// Creates the client. HTTPS certificates are verified against the CA certificates in the file `authority`,
     /// or those of the system.
     ///

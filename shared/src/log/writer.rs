@@ -132,6 +132,13 @@ pub fn register_metrics(registry: &mut Registry) {
     registry.register("log_lines_dropped", help, QUEUE.dropped_lines.clone());
 }
 
+/// Returns a JSON entry without the quotes that the formatter puts around a time in milliseconds.
+fn with_numeric_timestamp(entry: &str) -> Option<String> {
+    let (time, rest) = entry.strip_prefix("{\"timestamp\":\"")?.split_once('"')?;
+    let milliseconds: u64 = time.parse().ok()?;
+    Some(format!("{{\"timestamp\":{milliseconds}{rest}"))
+}
+
 /// Takes the entries of the log; the formatter passes each in one piece.
 pub(super) struct EntryWriter {
     pub(super) is_json: bool,
@@ -140,6 +147,8 @@ pub(super) struct EntryWriter {
 impl EntryWriter {
     fn line(&self, entry: &str) -> String {
         let entry = entry.strip_suffix('\n').unwrap_or(entry);
+        let with_number = with_numeric_timestamp(entry);
+        let entry = with_number.as_deref().unwrap_or(entry);
         let line = sanitize_line(entry);
         match self.is_json && line != entry {
             true => {
@@ -186,6 +195,17 @@ mod tests {
         let mut written = Vec::new();
         assert!(queue.write_next(|_, text| written.write_all(text.as_bytes())));
         assert_eq!((written.as_slice(), queue.lock_pending().len), (b"again\n".as_slice(), 0));
+    }
+
+    #[test]
+    fn time_in_milliseconds_is_a_json_number() {
+        let line =
+            |time| EntryWriter { is_json: true }.line(&format!(r#"{{"timestamp":"{time}"}}"#));
+        assert_eq!(line("1700000000000").trim_end(), r#"{"timestamp":1700000000000}"#);
+        assert_eq!(
+            line("2025-03-01T10:00:00Z").trim_end(),
+            r#"{"timestamp":"2025-03-01T10:00:00Z"}"#
+        );
     }
 
     #[test]

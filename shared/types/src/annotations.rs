@@ -15,7 +15,7 @@ pub const ALLOCATED_FOR: &str = "kube-vip.io/allocated-for";
 pub const ALLOCATION: &str = "kube-vip.io/allocation";
 /// Requested addresses whose named pool does not admit the Service, written by the cloud provider. Nodes do not announce them.
 pub const REFUSED_ADDRESSES: &str = "kube-vip.io/refused-addresses";
-/// Addresses whose pool says where or how they are announced, written by the cloud provider. A node that does not know that pool
+/// Addresses whose pool has announcement fields, written by the cloud provider. A node that does not know that pool
 /// does not announce them.
 pub const ANNOUNCED_BY_POOL: &str = "kube-vip.io/announced-by-pool";
 /// Interface on which the addresses of the Service are announced.
@@ -121,6 +121,8 @@ pub const VIP_HOST: &str = "kube-vip.io/vipHost";
 pub const PROBLEM: &str = "kube-vip.io/problem";
 /// On the Lease of the control plane: its addresses, comma-separated, written by the holder.
 pub const CONTROL_PLANE_ADDRESS: &str = "kube-vip.io/address";
+/// On the Lease of the control plane: the ports that it and kube-vip use on that address, such as `6443/TCP,2113/TCP`.
+pub const CONTROL_PLANE_PORTS: &str = "kube-vip.io/ports";
 /// On the Lease of a VIP group: the epoch in which its holder owns the group. Never decreases.
 pub const EPOCH: &str = "kube-vip.io/epoch";
 /// On the Lease for Services: the UID by which the cluster is told apart from others on the same segment. It is that of
@@ -153,3 +155,6 @@ pub const EXCLUDE_NODE_LABEL: &str = "node.kubernetes.io/exclude-from-external-l
 pub const HAS_IP_LABEL: &str = "kube-vip.io/has-ip";
 /// Prefix of the labels on a Node that list the Services it announces.
 pub const SERVICE_PROVIDED_LABEL: &str = "service-provided.kube-vip.io";
+/// Labels of the Services that Cilium makes for a Gateway and for its Ingress controller.
+pub const CILIUM_PROXY_LABELS: [&str; 2] =
+    ["io.cilium.gateway/owning-gateway", "cilium.io/ingress"];

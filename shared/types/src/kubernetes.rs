@@ -13,14 +13,14 @@ use crate::lost_nodes::{EndpointDetails, EndpointPort, LostNodeOptions};
 use crate::metal::Location;
 use crate::port_mapping::PortMappingOptions;
 use crate::ready::Ready;
-use crate::status_conditions::{PoolRecord, StatusConditions};
+use crate::status_conditions::{NodePoolRecord, PoolRecord, StatusConditions};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-pub use crate::port::{Protocol, ServicePort};
+pub use crate::port::{Protocol, ServicePort, format_port_list, parse_port_list};
 
 /// Type of a Service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -154,6 +154,9 @@ pub struct ServiceOptions {
     /// The warning about an annotation whose name is nearly one of ours.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub misspelt_annotation: Option<Box<str>>,
+    /// The valid `spec.externalIPs` of a load balancer.
+    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
+    pub external_ips: Box<[Vip]>,
     /// Labels of a load balancer, for the selectors of pools; without the one that the cloud provider adds.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
@@ -278,7 +281,8 @@ pub struct Service {
     /// `spec.ports`.
     #[serde(default)]
     pub ports: Vec<ServicePort>,
-    /// Entries of `status.loadBalancer.ingress` with an IP address, without `proxy_ingress`.
+    /// Entries of `status.loadBalancer.ingress` with an IP address, without `proxy_ingress` and
+    /// those of [`Self::node_pool`].
     #[serde(default)]
     pub ingress: Vec<Ingress>,
     /// Entries with `ipMode: Proxy` beside one with `ipMode: VIP`: addresses of a router, not of the Service.
@@ -345,6 +349,18 @@ impl Service {
     #[must_use]
     pub fn pool_record(&self) -> Option<&PoolRecord> {
         self.conditions.as_ref()?.pool.as_ref()
+    }
+
+    /// Returns its pool of node addresses, if its status is from one.
+    #[must_use]
+    pub fn node_pool(&self) -> Option<&NodePoolRecord> {
+        self.conditions.as_ref()?.node_pool.as_deref()
+    }
+
+    /// Returns the addresses of which its status says that they are those of the control plane.
+    #[must_use]
+    pub fn control_plane_vips(&self) -> &[Vip] {
+        self.conditions.as_ref().map(|it| it.control_plane.as_slice()).unwrap_or_default()
     }
 
     /// Returns the addresses of [`Self::pool_record`] that it still has, by its status or by the mark of

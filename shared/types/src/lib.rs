@@ -10,6 +10,7 @@ pub mod dhcp;
 pub mod egress;
 pub mod hash;
 pub mod help;
+pub mod host_ports;
 pub mod kubernetes;
 pub mod labels;
 pub mod leader_election;

@@ -15,6 +15,12 @@ pub const MAX_PORTS: usize = 2_048;
 pub const MAX_ADDRESS_PORTS: usize = 4_096;
 /// Entries of `loadBalancerSourceRanges` whose clients avoid lost nodes. More do not get the Service refused.
 pub const MAX_SOURCE_RANGES: usize = 256;
+/// Entries of `spec.externalIPs` that are read. More do not get the Service refused.
+pub const MAX_EXTERNAL_IPS: usize = 256;
+/// Nodes whose addresses are in the status. With two families that makes [`MAX_ADDRESSES`].
+pub const MAX_LISTED_NODES: usize = MAX_ADDRESSES / 2;
+/// Ports of a Service with the addresses of nodes, for [`MAX_ADDRESS_PORTS`].
+pub const MAX_NODE_PORTS: usize = MAX_ADDRESS_PORTS / MAX_ADDRESSES;
 /// Finalizers.
 pub const MAX_FINALIZERS: usize = 64;
 /// Bytes of an address list.

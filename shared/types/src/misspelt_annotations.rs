@@ -152,6 +152,7 @@ mod tests {
     fn every_annotation_of_a_service_is_known() {
         let of_other_objects = [
             names::CONTROL_PLANE_ADDRESS,
+            names::CONTROL_PLANE_PORTS,
             names::EPOCH,
             names::CLUSTER,
             names::LEASE_UID,

@@ -13,9 +13,11 @@ mod announcement;
 mod fields;
 mod kept_addresses;
 mod named;
+mod node_pool;
 mod peer;
 
 use crate::address::{Family, Vip};
+use crate::kubernetes::Service;
 use crate::limits::{MAX_NAMED_PEERS, MAX_NAMED_POOLS, check_limit};
 use crate::pools::named::{Fields, possible_entries};
 use crate::settings::parse_go_bool;
@@ -32,6 +34,7 @@ pub use crate::pools::announcement::{
     Aggregation, AnnounceMode, PREFER_SUBNET, PoolAnnouncement, PoolInterface,
 };
 pub use crate::pools::named::PoolRules;
+pub use crate::pools::node_pool::{NODES, NodePool};
 pub use crate::pools::peer::{
     NamedPeer, PASSWORD_DIRECTORY, PASSWORD_SECRET, PEER_PREFIX, PeerAddress, PeerBfd, PeerRole,
     PeerSource, peer_name,
@@ -134,11 +137,13 @@ impl Pools {
                 };
             let fields = fields.as_ref().map_err(String::clone);
             let addresses = fields.clone().and_then(Fields::addresses);
+            let has_node_addresses = fields.clone().is_ok_and(Fields::has_node_addresses);
             let pool =
                 fields.and_then(|fields| Pool::from_fields(key, fields, self.options.skip_ends));
             self.by_key
                 .insert(key.clone(), pool.map_err(|fault| ParsePoolsError::named(key, &fault)));
             match addresses {
+                _ if has_node_addresses => {}
                 Ok(list) if Pool::parse(key, &list, false).is_ok() => {
                     self.add_named_ranges(key, &list)
                 }
@@ -238,6 +243,19 @@ impl Pools {
             Some(Ok(pool)) => pool.announcement.is_none(),
             Some(Err(_)) => false,
             None => !self.has_unreadable_addresses && self.valid().any(|pool| pool.covers(vip)),
+        }
+    }
+
+    /// Returns whether `vip` is in a pool for `service`. `None`: an invalid pool does not show which addresses it is meant to have.
+    pub fn admits_address(&self, service: &Service, vip: Vip) -> Option<bool> {
+        if let Some(named) = self.named_covering(vip) {
+            return named.as_ref().ok().map(|pool| pool.rules.admits(service));
+        }
+        match self.for_namespace(&service.key.namespace) {
+            Some(Ok(pool)) if pool.covers(vip) => Some(true),
+            Some(Err(_)) => None,
+            _ if self.has_unreadable_addresses => None,
+            _ => Some(false),
         }
     }
 
@@ -400,6 +418,8 @@ pub struct Pool {
     pub rules: PoolRules,
     /// Where and how its addresses are announced; `None` if it says neither.
     pub announcement: Option<PoolAnnouncement>,
+    /// Set if it has the addresses of nodes, and none of its own.
+    pub node_pool: Option<NodePool>,
     /// Whether it has lost addresses to named pools.
     pub is_cut: bool,
     v4: Supply,
@@ -429,6 +449,7 @@ impl Pool {
             key: key.to_owned(),
             rules: PoolRules::default(),
             announcement: None,
+            node_pool: None,
             is_cut: false,
             v4: v4.build(),
             v6: v6.build(),
@@ -440,6 +461,18 @@ impl Pool {
     }
 
     fn from_fields(key: &str, fields: &Fields, skip_ends: bool) -> Result<Self, String> {
+        if fields.has_node_addresses() {
+            let (rules, node_pool) = fields.rules_and_nodes()?;
+            return Ok(Self {
+                key: key.to_owned(),
+                rules,
+                announcement: None,
+                node_pool: Some(node_pool),
+                is_cut: false,
+                v4: Supply::Nothing,
+                v6: Supply::Nothing,
+            });
+        }
         let (rules, announcement) = fields.rules_and_announcement()?;
         // Errors begin with the name that is passed here.
         let pool = Self::parse("addresses", &fields.addresses()?, skip_ends)
@@ -453,7 +486,7 @@ impl Pool {
     fn check_announcement(&self, announcement: &PoolAnnouncement) -> Result<(), String> {
         // Nodes find the pool by the address, and that of a DHCP server is in none.
         if self.v4 == Supply::AskDhcp || self.v6 == Supply::AskDhcp {
-            return Err("addresses: a pool for DHCP cannot say where or how it is announced; list addresses, or remove those fields".to_owned());
+            return Err("addresses: a pool for DHCP cannot have announcement fields, such as nodes or announce; list addresses, or remove those fields".to_owned());
         }
         for gateway in &announcement.gateways {
             if let Ok(address) = Vip::new(gateway.addr())

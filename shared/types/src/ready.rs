@@ -31,6 +31,8 @@ pub enum Ready {
     Announced,
     /// True: its pool leaves that to another program.
     Allocated,
+    /// True: it has the addresses of nodes, which need no announcement.
+    OnNodes,
     /// True, but the Service does not get all that it asks for, or clients may not reach it.
     WithWarning(Box<Problem>),
     /// False.
@@ -86,7 +88,7 @@ impl Ready {
     #[must_use]
     pub const fn problem(&self) -> Option<&Problem> {
         match self {
-            Self::Announced | Self::Allocated => None,
+            Self::Announced | Self::Allocated | Self::OnNodes => None,
             Self::WithWarning(problem) | Self::NotAnnounced(problem) => Some(problem),
         }
     }
@@ -94,7 +96,8 @@ impl Ready {
     /// Returns whether the cloud provider has written it; else a node has.
     #[must_use]
     pub fn is_from_provider(&self) -> bool {
-        self.problem().is_some_and(|problem| problem.message.starts_with(PROVIDER_PREFIX))
+        *self == Self::OnNodes
+            || self.problem().is_some_and(|problem| problem.message.starts_with(PROVIDER_PREFIX))
     }
 
     /// Returns whether a node says no more than that there is no address. The cloud provider knows why.
@@ -136,6 +139,7 @@ impl Ready {
         match (field("status"), field("reason")) {
             ("True", "Announced") => Self::Announced,
             ("True", "Allocated") => Self::Allocated,
+            ("True", "OnNodes") => Self::OnNodes,
             ("True", _) => Self::WithWarning(problem()),
             _ => Self::NotAnnounced(problem()),
         }
@@ -145,6 +149,7 @@ impl Ready {
         let (reason, message) = match self {
             Self::Announced => ("Announced", "the network is told of its addresses"),
             Self::Allocated => ("Allocated", "its pool leaves the announcement to another program"),
+            Self::OnNodes => ("OnNodes", "it has the addresses of nodes"),
             Self::WithWarning(problem) | Self::NotAnnounced(problem) => {
                 (problem.reason.as_str(), problem.message.as_str())
             }
@@ -170,6 +175,7 @@ mod tests {
         for ready in [
             Ready::Announced,
             Ready::Allocated,
+            Ready::OnNodes,
             Ready::WithWarning(Box::new(Problem::new("OutsideSubnets", "why"))),
             Ready::from_provider("Exhausted", &hostile),
             not_announced(&hostile),

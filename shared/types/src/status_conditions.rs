@@ -1,9 +1,11 @@
 //! The conditions in the status of a Service. They say who had an address or the group of a DNS name
-//! first, which Nodes have taken its address for their own, and which pool announces it. All nodes
-//! have to agree on that, also after a restart. They are not annotations, because users can edit those.
+//! first, which Nodes have taken its address for their own, which pool announces it, and whether its
+//! addresses are those of the control plane or of the nodes. Both programs have to agree on that on
+//! all nodes, also after a restart. They are not annotations, because users can edit those.
 //! One more is for users: [`crate::ready`].
 
 use crate::address::Vip;
+use crate::kubernetes::{Ingress, ServicePort, format_port_list, parse_port_list};
 use crate::ready::{READY, Ready};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -16,6 +18,30 @@ pub const DNS_GROUP: &str = "kube-vip.io/DNSGroup";
 pub const USED_AS_NODE_ADDRESS: &str = "kube-vip.io/UsedAsNodeAddress";
 /// Its message ends with `: `, the name of a pool, `=`, and addresses separated by commas.
 pub const POOL: &str = "kube-vip.io/Pool";
+/// Its message ends with `: ` and the addresses that the control plane's election moves, separated by commas.
+pub const ON_CONTROL_PLANE: &str = "kube-vip.io/ControlPlaneAddress";
+/// Its message ends with `: `, the name of a pool, `=`, and ports separated by commas.
+pub const NODE_ADDRESSES: &str = "kube-vip.io/NodeAddresses";
+
+/// What the cloud provider has written for a Service of a pool with `addresses: nodes`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodePoolRecord {
+    /// The key of the pool without `pool-`.
+    pub pool: String,
+    /// The ports that it has on the nodes. They stay its own while no node is listed.
+    pub ports: Vec<ServicePort>,
+    /// `status.loadBalancer.ingress`. It is kept here because these addresses are no VIPs, and no
+    /// rule about the VIPs in a status may apply to them.
+    pub ingress: Vec<Ingress>,
+}
+
+impl NodePoolRecord {
+    fn parse(text: &str) -> Option<Self> {
+        let (pool, ports) = text.split_once('=')?;
+        let ports = parse_port_list(ports).collect();
+        Some(Self { pool: pool.to_owned(), ports, ingress: Vec::new() })
+    }
+}
 
 /// The pool by whose fields addresses of a Service were last announced.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -52,9 +78,15 @@ pub struct StatusConditions {
     /// Names of Nodes that have reported one of its addresses as their own, although it was only a VIP there.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub used_by_nodes: Vec<(String, Vip)>,
-    /// Its pool, if that says where or how it is announced.
+    /// Its pool, if that has announcement fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<PoolRecord>,
+    /// Its addresses that belong to the control plane.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub control_plane: Vec<Vip>,
+    /// Its pool, if that has the addresses of nodes; boxed because few Services have one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_pool: Option<Box<NodePoolRecord>>,
     /// Whether it is announced; changed by [`Self::set_ready`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<Ready>,
@@ -86,6 +118,9 @@ impl StatusConditions {
         let pairs = take(USED_AS_NODE_ADDRESS).unwrap_or_default();
         let used_by_nodes = pairs.split(',').filter_map(parse_node_and_address).collect();
         let pool = take(POOL).and_then(|text| PoolRecord::parse(&text));
+        let control_plane =
+            take(ON_CONTROL_PLANE).unwrap_or_default().split(',').flat_map(str::parse).collect();
+        let node_pool = take(NODE_ADDRESSES).and_then(|text| NodePoolRecord::parse(&text));
         // Nearly every Service has only our conditions, and would keep the memory of the list.
         others.shrink_to_fit();
         let conditions = Self {
@@ -93,6 +128,8 @@ impl StatusConditions {
             dns_group,
             used_by_nodes,
             pool,
+            control_plane,
+            node_pool: node_pool.map(Box::new),
             ready,
             ready_since,
             has_wrong_annotation: false,
@@ -139,7 +176,7 @@ impl StatusConditions {
             )
         });
         let pool = self.pool.as_ref().map(|record| {
-            let text = "this pool says where or how the addresses are announced";
+            let text = "the announcement fields of this pool apply to the addresses";
             let list: Vec<String> = record.vips.iter().map(ToString::to_string).collect();
             condition(
                 POOL,
@@ -147,10 +184,20 @@ impl StatusConditions {
                 format!("{text}: {}={}", record.pool, list.join(",")),
             )
         });
+        let list: Vec<String> = self.control_plane.iter().map(ToString::to_string).collect();
+        let control_plane = (!list.is_empty()).then(|| {
+            let text = "the election of the control plane alone moves this address";
+            condition(ON_CONTROL_PLANE, "Shared", format!("{text}: {}", list.join(",")))
+        });
+        let node_pool = self.node_pool.as_ref().map(|record| {
+            let text = "this pool gives it these ports on the addresses of nodes";
+            let ports = format_port_list(&record.ports);
+            condition(NODE_ADDRESSES, "PoolOfNodes", format!("{text}: {}={ports}", record.pool))
+        });
         let since = self.ready_since.as_deref().unwrap_or(now);
         let ready = self.ready.as_ref().map(|ready| ready.to_json(since));
-        let ours = [shared, dns_group, used_by_nodes, pool, ready].into_iter().flatten();
-        self.others.iter().cloned().chain(ours).collect()
+        let ours = [shared, dns_group, used_by_nodes, pool, control_plane, node_pool, ready];
+        self.others.iter().cloned().chain(ours.into_iter().flatten()).collect()
     }
 }
 
@@ -174,6 +221,8 @@ mod tests {
             ["192.0.2.1", "2001:db8::1"].map(|text| text.parse().unwrap()).into();
         let conditions = StatusConditions {
             pool: PoolRecord::new("lan-2.a", shared.clone()),
+            control_plane: shared.clone(),
+            node_pool: NodePoolRecord::parse("hosts=80/TCP,443/UDP").map(Box::new),
             shared,
             dns_group: Some("a.example".to_owned()),
             used_by_nodes: ["n1=192.0.2.1", "n2.example=2001:db8::1"]

@@ -55,6 +55,8 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         // And no owner restarts.
         restart_checks: _,
         unserved_groups: _,
+        // No Service of a case file may have the control-plane address.
+        follows_control_plane_lease: _,
         port_mappings,
         status_updates: statuses,
         label_changes: labels,

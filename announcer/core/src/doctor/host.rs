@@ -1,6 +1,7 @@
 //! This host: settings, rights of the process, interfaces and kernel parameters.
 
 use super::{Facts, Finding, announced_vips};
+use crate::model::host_network::IPVS_INTERFACE;
 use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
 use crate::model::problems::{NODE_ADDRESS_REMEDY, NodeError};
 use crate::model::state::State;
@@ -10,9 +11,6 @@ use ipnet::IpNet;
 use std::collections::BTreeSet;
 use types::address::{Family, Vip};
 use types::text::short_list;
-
-/// Interface on which kube-proxy has the addresses of all Services in its mode `ipvs`.
-const IPVS_INTERFACE: &str = "kube-ipvs0";
 
 pub(super) fn findings(
     facts: &Facts,
@@ -223,7 +221,7 @@ fn check_foreign_vips(
         address.owner == AddressOwner::OtherProgram && vips.iter().any(|vip| vip.ip() == address.ip)
     };
     // A former owner keeps a VIP on `lo` for IPVS.
-    let has_ipvs = state.network.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some();
+    let has_ipvs = state.network.has_ipvs();
     let is_for_ipvs = |address: &HostAddress| {
         address.interface.0 == IPVS_INTERFACE
             || has_ipvs && address.interface.0 == "lo" && address.is_temporary
@@ -252,7 +250,7 @@ fn check_foreign_vips(
 fn check_arp_parameters(facts: &Facts, interface: &InterfaceName) -> Option<Finding> {
     let state = &facts.planner.state().common;
     let arp_ignore = facts.sysctls.ipv4_maximum(interface, "arp_ignore")?;
-    let has_ipvs = state.network.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some();
+    let has_ipvs = state.network.has_ipvs();
     Some(match arp_ignore {
         0 if has_ipvs => Finding::fails(
             "strictARP",

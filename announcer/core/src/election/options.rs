@@ -31,8 +31,8 @@ define_settings! {
             help: "No effect: when an interface loses its carrier, its VIPs always move to another node at once.",
         }
         LOSE_LEADERSHIP_TIMEOUT: u32 {
-            flag: "loseLeadershiptTimeoutSeconds", variable: "vip_loseleadership_timeout_seconds",
-            keys: &["loseLeadershipTimeoutSeconds"],
+            flag: "loseLeadershipTimeoutSeconds", variable: "vip_loseleadership_timeout_seconds",
+            aliases: &["loseLeadershiptTimeoutSeconds"],
             parser: |text| parse_as(text, "a number of whole seconds, such as 30"),
             value_name: "SECONDS",
             help: "No effect: VIPs move without a delay.",

@@ -244,8 +244,10 @@ impl LeaseSources<'_> {
         let mut owners = RecordedOwners::new();
         self.add_listed_groups(&mut owners);
         // A legacy kube-vip node that holds the Lease for Services announces all of them, but not the control plane.
-        let default_group =
-            self.owner_of_group(&self.config.lease).filter(RecordedOwner::is_held_by_legacy_node);
+        let for_services = [&self.config.lease].into_iter().chain(&self.config.shared_legacy_lease);
+        let default_group = for_services
+            .filter_map(|lease| self.owner_of_group(lease))
+            .find(RecordedOwner::is_held_by_legacy_node);
         for (name, services) in &self.node_groups.candidates {
             let default_group = default_group
                 .clone()

@@ -18,9 +18,11 @@ pub(crate) struct Announcement {
     pub(crate) routing_table: bool,
     /// A cloud routes them to the owner.
     pub(crate) cloud: bool,
+    /// They are the addresses of the control plane, which announces them whatever Services do.
+    pub(crate) by_control_plane: bool,
     /// How many nodes announce them.
     pub(crate) ownership: OwnershipMode,
-    /// Their pool, if it says where or how it is announced.
+    /// Their pool, if it has announcement fields.
     pub(crate) pool: Option<Arc<AnnouncedPool>>,
 }
 
@@ -36,6 +38,7 @@ impl Announcement {
             bgp: config.bgp.is_some(),
             routing_table: config.routing_table.is_some(),
             cloud: config.routed_by_cloud,
+            by_control_plane: false,
             ownership: config.ownership_mode,
             pool: pool.cloned(),
         };
@@ -64,6 +67,19 @@ impl Announcement {
         Self::resolve(config, None, false)
     }
 
+    /// Returns the announcement of Services on the control-plane address, which get only a status.
+    pub(crate) const fn of_control_plane() -> Self {
+        Self {
+            layer2: false,
+            bgp: false,
+            routing_table: false,
+            cloud: false,
+            by_control_plane: true,
+            ownership: OwnershipMode::AllNodes,
+            pool: None,
+        }
+    }
+
     /// Returns the announcement of the settings and that of each pool, with or without Services.
     pub(crate) fn all(state: &State, config: &Config) -> Vec<Self> {
         let mut all = vec![Self::by_settings(config)];
@@ -83,9 +99,9 @@ impl Announcement {
         self.pool.as_ref()?.announcement.announce
     }
 
-    /// Returns `false` if they only go into the status, and another program announces them.
+    /// Returns `false` if they only go into the status, and another program or the control plane announces them.
     pub(crate) fn is_announced(&self) -> bool {
-        self.pool_mode() != Some(AnnounceMode::None)
+        self.pool_mode() != Some(AnnounceMode::None) && !self.by_control_plane
     }
 
     /// Returns whether they are reached by routes alone.

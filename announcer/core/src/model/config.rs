@@ -11,7 +11,7 @@ use std::fmt;
 use std::time::Duration;
 use types::address::{Family, Vip};
 use types::bgp::AsNumber;
-use types::kubernetes::{NodeName, ObjectKey};
+use types::kubernetes::{NodeName, ObjectKey, ServicePort};
 use types::leader_election::LeaseSettings;
 
 /// Settings of egress.
@@ -60,6 +60,13 @@ pub struct Config {
     pub interface_by_subnet: bool,
     /// Accepted values of `loadBalancerClass`.
     pub class: ClassRule,
+    /// Classes of other controllers whose addresses are announced from the status (`lb_classes_from_status`).
+    pub followed_classes: BTreeSet<String>,
+    /// Which Services may have the control-plane address; `None`: none.
+    pub control_plane_sharing: Option<ControlPlaneSharing>,
+    /// Lease of the control plane where another process announces that; `None`: the default name,
+    /// beside the Lease for Services.
+    pub other_control_plane_lease: Option<ObjectKey>,
     /// Lease of the default group, which has all Services without a group of their own (`svc_leasename`).
     pub services_lease: ObjectKey,
     /// Number of nodes that announce.
@@ -113,6 +120,9 @@ impl Config {
             services_interface: None,
             interface_by_subnet: false,
             class: ClassRule { name: "kube-vip.io/kube-vip-class".to_owned(), accept_unset: true },
+            followed_classes: BTreeSet::new(),
+            control_plane_sharing: None,
+            other_control_plane_lease: None,
             services_lease: ObjectKey::new("kube-system", "plndr-svcs-lock"),
             ownership_mode: OwnershipMode::Single,
             update_status: true,
@@ -173,6 +183,15 @@ pub struct ControlPlaneConfig {
     pub peer_vips: Vec<PeerVip>,
 }
 
+/// Which Services may have the control-plane address, and on which ports.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ControlPlaneSharing {
+    /// The namespaces that may ask (`svc_control_plane_namespaces`); empty: all.
+    pub namespaces: BTreeSet<String>,
+    /// The ports that this process listens on or checks.
+    pub used_ports: BTreeSet<ServicePort>,
+}
+
 /// Control-plane address as configured.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ControlPlaneAddress {
@@ -230,6 +249,8 @@ impl ClassRule {
 pub struct ElectionConfig {
     /// Lease to hold.
     pub lease: ObjectKey,
+    /// The Lease of the control plane, if legacy kube-vip nodes announce all Services by it, too.
+    pub shared_legacy_lease: Option<ObjectKey>,
     /// Identity and timeouts.
     pub settings: LeaseSettings,
 }

@@ -14,6 +14,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use types::address::{Family, MacAddress, Vip};
 
+/// Interface on which kube-proxy has the addresses of all Services in its mode `ipvs`.
+pub(crate) const IPVS_INTERFACE: &str = "kube-ipvs0";
 /// Interface that Cilium has on every node.
 pub(crate) const CILIUM_INTERFACE: &str = "cilium_host";
 /// Network plugins that take packets in tc, before nftables, by an interface that they create.
@@ -246,6 +248,12 @@ impl HostNetwork {
     pub fn has_own_address(&self, ip: IpAddr) -> bool {
         let mut addresses = self.other_addresses.iter().chain(self.missing_addresses());
         addresses.any(|address| address.ip == ip && !address.may_be_vip())
+    }
+
+    /// Returns whether kube-proxy runs in mode ipvs, or has done so since the boot.
+    #[must_use]
+    pub fn has_ipvs(&self) -> bool {
+        self.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some()
     }
 
     /// Returns the name of the network plugin, if it takes packets in tc.

@@ -27,7 +27,7 @@ pub(crate) enum InterfaceChoice {
     Named(InterfaceName),
     /// The interface that has this subnet.
     Subnet(IpNet),
-    /// The interface of a pool that says where or how. The inner selection counts as far as the pool leaves the interface open.
+    /// The interface of a pool with announcement fields. The inner selection counts as far as the pool leaves the interface open.
     Pool(Arc<AnnouncedPool>, Box<Self>),
     /// The inner selection, for addresses in a subnet that only some nodes have on these interfaces.
     InSubnet(Box<Self>, IpNet, SubnetScope),

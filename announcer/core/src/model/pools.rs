@@ -17,7 +17,7 @@ use types::pools::{
     NAMED_POOL_PREFIX, NamedPeer, ParsePoolsError, PoolAnnouncement, PoolRules, Pools, pool_name,
 };
 
-/// A pool that says where or how its addresses are announced.
+/// A pool with announcement fields.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AnnouncedPool {
     /// Its key without `pool-`.
@@ -52,6 +52,8 @@ pub struct KnownPools {
     has_read_a_version: bool,
     /// The last version of the ConfigMap that existed.
     latest: Arc<Pools>,
+    /// The last version without an invalid pool.
+    last_valid: Arc<Pools>,
     by_name: BTreeMap<String, ValidPool>,
     /// Names of the pools that are invalid in `latest`.
     invalid: Vec<String>,
@@ -92,6 +94,9 @@ impl KnownPools {
         }
         self.update_pools(&latest);
         self.update_peers(&latest);
+        if latest.faults().next().is_none() {
+            self.last_valid = Arc::clone(&latest);
+        }
         self.latest = latest;
         self.answer = Answer::Found;
         let mut invalid: BTreeSet<String> =
@@ -171,7 +176,7 @@ impl KnownPools {
         }
     }
 
-    /// Returns the pool of `vip`, if that says where or how it is announced.
+    /// Returns the pool of `vip`, if that has announcement fields.
     #[must_use]
     pub fn of(&self, vip: Vip) -> Option<&Arc<AnnouncedPool>> {
         self.valid_pool_of(vip).map(|valid| &valid.pool)
@@ -189,6 +194,12 @@ impl KnownPools {
         earlier.find(|valid| valid.pool.prefixes.iter().any(|prefix| prefix.contains(&vip.ip())))
     }
 
+    /// Returns whether `vip` is in a pool for `service`. A typing error in a pool changes nothing.
+    pub(crate) fn admits_address(&self, service: &Service, vip: Vip) -> bool {
+        let before_the_error = || self.last_valid.admits_address(service, vip);
+        self.latest.admits_address(service, vip).or_else(before_the_error).unwrap_or(false)
+    }
+
     /// Returns the name of the named pool of `vip`, whatever fields it has.
     #[must_use]
     pub fn name_of(&self, vip: Vip) -> Option<&str> {
@@ -201,7 +212,7 @@ impl KnownPools {
         }
     }
 
-    /// Returns the pools that say where or how, ordered by name.
+    /// Returns the pools with announcement fields, ordered by name.
     pub fn announced(&self) -> impl Iterator<Item = &Arc<AnnouncedPool>> {
         self.by_name.values().map(|valid| &valid.pool)
     }
@@ -383,7 +394,7 @@ impl KnownPools {
                 self.missing_pool_message(service, config_map)
             ),
         };
-        format!("{vip} is from a pool that says where or how it is announced, but {cause}")
+        format!("{vip} is from a pool with announcement fields, but {cause}")
     }
 
     fn missing_pool_message(&self, service: &Service, config_map: &ObjectKey) -> String {

@@ -17,6 +17,8 @@ pub enum NotAnnouncedReason {
     Ignored,
     /// Its `loadBalancerClass` belongs to another program.
     ForeignClass,
+    /// It has the addresses of nodes, which the cloud provider writes into its status.
+    NodeAddresses,
     /// It is being deleted.
     Deleting,
     /// It has no address yet.
@@ -62,7 +64,7 @@ impl NotAnnouncedReason {
     #[must_use]
     pub const fn label(&self) -> &'static str {
         match self {
-            Self::Ignored => "ignored",
+            Self::Ignored | Self::NodeAddresses => "ignored",
             Self::ForeignClass => "class",
             Self::Deleting => "deleting",
             Self::NoAddress => "noAddress",
@@ -105,6 +107,9 @@ impl NotAnnouncedReason {
                     "no loadBalancerClass, and lb_class_only is set: create the Service with class {ours}"
                 ),
             },
+            Self::NodeAddresses => {
+                "its pool has the addresses of nodes, which need no announcement".to_owned()
+            }
             Self::Deleting => "being deleted: if it stays, look at its finalizers".to_owned(),
             Self::NoAddress if !service.ingress.is_empty() => format!(
                 "its address is only in the status: set disable_service_updates if another controller writes it there, or the \

@@ -4,7 +4,7 @@ use crate::model::affected::{Affected, changed_keys};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use types::address::Vip;
-use types::kubernetes::{NodeName, Service, ServiceKey};
+use types::kubernetes::{NodeName, Service, ServiceKey, ServicePort};
 
 /// Place of an address in the status of a Node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,6 +21,15 @@ pub type NodeAddress = (IpAddr, NodeName);
 /// Addresses of all Nodes.
 pub type NodeAddresses = BTreeMap<NodeAddress, NodeAddressKind>;
 
+/// What the Lease of the control plane says beside its addresses.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ControlPlaneRecord {
+    /// The node that has the addresses.
+    pub owner: Option<NodeName>,
+    /// The ports that kube-vip uses or checks there. Versions up to 0.4.0 record none.
+    pub ports: BTreeSet<ServicePort>,
+}
+
 /// A change of the addresses of the cluster itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReservedAddressEvent {
@@ -33,6 +42,8 @@ pub enum ReservedAddressEvent {
     ApiServerAddressesChanged(BTreeSet<IpAddr>),
     /// The control-plane addresses that another process has recorded on their Lease.
     ControlPlaneLeaseRead(BTreeSet<IpAddr>),
+    /// The rest of that Lease. Sent before the addresses, and only if Services may have them.
+    ControlPlaneRecordRead(ControlPlaneRecord),
     /// The cluster IPs of a Service of any type; none if it was deleted.
     ClusterIpsChanged(ServiceKey, Box<[IpAddr]>),
 }
@@ -45,6 +56,7 @@ pub(crate) struct ClusterAddresses {
     awaited: BTreeSet<NodeAddress>,
     api_servers: BTreeSet<IpAddr>,
     control_plane: BTreeSet<IpAddr>,
+    pub(crate) control_plane_record: ControlPlaneRecord,
     cluster_ips: BTreeMap<IpAddr, ServiceKey>,
     cluster_ips_by_service: BTreeMap<ServiceKey, Box<[IpAddr]>>,
 }
@@ -79,6 +91,11 @@ impl ClusterAddresses {
             ReservedAddressEvent::ControlPlaneLeaseRead(new) => {
                 // They also decide which addresses of Nodes count.
                 Affected::by_replacing(&mut self.control_plane, new, |_, _| Affected::Everything)
+            }
+            ReservedAddressEvent::ControlPlaneRecordRead(new) => {
+                Affected::by_replacing(&mut self.control_plane_record, new, |_, _| {
+                    Affected::Everything
+                })
             }
             ReservedAddressEvent::ClusterIpsChanged(key, ips) => {
                 let known = self.cluster_ips_by_service.remove(&key).unwrap_or_default();
@@ -155,9 +172,7 @@ impl ClusterAddresses {
         let belongs_to_api_server =
             self.api_servers.contains(&ip) && (is_new || !is_used_by_kubelet);
         let cluster_ip = self.cluster_ips.get(&ip).filter(|key| **key != service.key);
-        if self.control_plane.contains(&ip) {
-            Some("the control-plane address")
-        } else if belongs_to_node {
+        if belongs_to_node {
             Some("the address of a node")
         } else if belongs_to_api_server {
             Some("the address of an API server")

@@ -6,7 +6,7 @@ use crate::model::interface::{AddressOwner, InterfaceName};
 use crate::model::problems::NotAnnouncedReason;
 use crate::model::state::State;
 use crate::planner::state::PlannerState;
-use crate::planner::vips_of_nodes;
+use crate::planner::{control_plane_services, followed_classes, vips_of_nodes};
 use ipnet::Ipv4Net;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -22,8 +22,13 @@ pub(super) fn check_scope(service: &Service, config: &Config) -> Result<(), NotA
     if service.ignored || service.options.is_cloud_control_plane {
         return Err(NotAnnouncedReason::Ignored);
     }
-    if !config.class.accepts(service.load_balancer_class.as_deref()) {
+    let class = service.load_balancer_class.as_deref();
+    let is_followed = class.is_some_and(|class| config.followed_classes.contains(class));
+    if !config.class.accepts(class) && !is_followed {
         return Err(NotAnnouncedReason::ForeignClass);
+    }
+    if service.node_pool().is_some() {
+        return Err(NotAnnouncedReason::NodeAddresses);
     }
     if service.deleting {
         return Err(NotAnnouncedReason::Deleting);
@@ -48,14 +53,23 @@ pub(super) fn admitted_vips(
     config: &Config,
 ) -> Result<Vec<Vip>, NotAnnouncedReason> {
     let PlannerState { common: state, features } = all;
+    control_plane_services::check_status(service, state, config)?;
     check_scope(service, config)?;
     state.cluster.tenant_rules.check_features(service)?;
     let requests = features
         .addresses_of(service, &state.cluster)
         .map_err(NotAnnouncedReason::AddressInvalid)?;
     let vips: Vec<Vip> = requests.iter().filter_map(|request| request.vip()).collect();
+    // It is in no pool, and a kubelet may list it. The administrator's setting alone decides.
+    if control_plane_services::check_request(service, &vips, state, config)? {
+        return Ok(vips);
+    }
     let pool = vips.first().and_then(|vip| state.cluster.pools.of(*vip));
     check_interface_name(service, &Announcement::resolve(config, pool, false))?;
+    if vips.is_empty() && state.cluster.is_followed(service) {
+        let missing = followed_classes::missing_address(service, &config.pools_config_map);
+        return Err(NotAnnouncedReason::AddressMissing(Box::new(missing)));
+    }
     if vips.is_empty() {
         let missing = features.missing_address(service, &requests).map(Box::new);
         return Err(
@@ -93,12 +107,8 @@ fn check_address(
     config: &Config,
 ) -> Result<(), NotAnnouncedReason> {
     let detail = |purpose| format!("{vip} is {purpose}, use another address");
-    let is_control_plane = state.control_plane.as_ref().is_some_and(|vips| vips.contains(&vip));
-    let in_cluster = is_control_plane.then_some("the control-plane address");
     let is_only_a_vip = |node: &_| vips_of_nodes::is_only_a_vip(vip, service, node, state, config);
-    if let Some(purpose) =
-        in_cluster.or_else(|| state.cluster.addresses.reserved_purpose(vip, service, is_only_a_vip))
-    {
+    if let Some(purpose) = state.cluster.addresses.reserved_purpose(vip, service, is_only_a_vip) {
         return Err(NotAnnouncedReason::AddressTaken(detail(purpose)));
     }
     state.cluster.tenant_rules.check_address(service, vip, is_leased)?;

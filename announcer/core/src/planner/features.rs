@@ -31,6 +31,7 @@ use crate::model::state::cluster::Cluster;
 use crate::model::traffic_rules::{OpenPorts, TrafficRules};
 use crate::planner::Plan;
 use crate::planner::admission::check_scope;
+use crate::planner::followed_classes;
 use crate::planner::groups::{PlannedGroups, default_group};
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::service_plan::{ConnectedServices, ServicePlan};
@@ -163,6 +164,9 @@ impl Features {
         service: &Service,
         cluster: &Cluster,
     ) -> Result<Vec<AddressRequest>, InvalidVipError> {
+        if cluster.is_followed(service) {
+            return Ok(followed_classes::addresses(service, cluster));
+        }
         let sources = self.dhcp.leased_sources(service)?;
         let requested: Option<Vec<_>> = sources.iter().map(AddressSource::request).collect();
         let reported = cluster.reported_vips(service);

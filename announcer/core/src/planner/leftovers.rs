@@ -63,6 +63,7 @@ pub(super) fn add_removals(
         let is_empty = empties_status(service, reason, config);
         let is_unannounced = match reason {
             NotAnnouncedReason::NoAddress
+            | NotAnnouncedReason::NodeAddresses
             | NotAnnouncedReason::AddressInvalid(_)
             | NotAnnouncedReason::InterfaceInvalid(_) => true,
             // Another node may know the pool, and announce the Service on another segment.

@@ -178,7 +178,8 @@ fn required_nodes<'a>(
 
 /// Returns whether the owner of a Service writes its name to it.
 fn records_owner(eligible: &EligibleService<'_>, config: &Config) -> bool {
-    eligible.has_owner() && config.update_status
+    let is_ours_to_write = config.class.accepts(eligible.service.load_balancer_class.as_deref());
+    eligible.has_owner() && config.update_status && is_ours_to_write
 }
 
 /// Returns whether the node `name` seems to have no process that announces the Service.

@@ -83,6 +83,7 @@ impl Evidence<'_> {
                 add(service, self.on_not_announced(service, reason));
             }
         }
+        verdicts.retain(|(service, _)| !self.all.common.cluster.is_followed(service));
         verdicts
     }
 
@@ -139,6 +140,7 @@ impl Evidence<'_> {
         Some(Verdict::immediate(match warning {
             Some(warning) => Ready::WithWarning(warning.to_problem()),
             None if eligible.announcement().is_announced() => Ready::Announced,
+            None if eligible.announcement().by_control_plane => Ready::Announced,
             None => Ready::Allocated,
         }))
     }
@@ -160,7 +162,7 @@ impl Evidence<'_> {
         use NotAnnouncedReason as Reason;
         match reason {
             // Another installation of kube-vip may serve that class.
-            Reason::ForeignClass | Reason::Deleting => return None,
+            Reason::ForeignClass | Reason::NodeAddresses | Reason::Deleting => return None,
             // Only this node may have that problem.
             Reason::HostAddress(_) | Reason::PoolUnknown(_) | Reason::PoolsUnreadable(_)
                 if names_other_running_node(service, &self.all.common, self.config) =>

@@ -89,6 +89,9 @@ pub(super) fn status_updates(
         config,
     );
     vips_of_nodes::add_conditions(&mut updates, classified, state, config);
+    updates.retain(|key, _| {
+        state.cluster.service(key).is_none_or(|it| !state.cluster.is_followed(it))
+    });
     (updates, probes)
 }
 
@@ -239,13 +242,18 @@ fn status_update_with_ingress(
             _ => None,
         }
     });
+    let pool = pool_record(service, &ingress, eligible);
+    let mut conditions = changed_conditions(service, shared, dns_group, pool);
+    let mut control_plane = Vec::new();
+    if placement.is_some_and(|placement| placement.announcement.by_control_plane) {
+        control_plane.extend(ingress.iter().flat_map(|entry| Vip::new(entry.ip)));
+    }
+    if conditions.is_some() || control_plane != service.control_plane_vips() {
+        let known = || service.conditions.as_deref().cloned().unwrap_or_default();
+        conditions.get_or_insert_with(known).control_plane = control_plane;
+    }
     StatusUpdate {
-        conditions: changed_conditions(
-            service,
-            shared,
-            dns_group,
-            pool_record(service, &ingress, eligible),
-        ),
+        conditions,
         ingress: ingress
             .iter()
             .ne(service.ingress.iter().chain(&service.proxy_ingress))
@@ -284,10 +292,20 @@ pub(super) fn changed_conditions(
 ) -> Option<StatusConditions> {
     let mut used_by_nodes = service.used_by_nodes().to_vec();
     used_by_nodes.retain(|(_, vip)| service.has_in_status(*vip));
+    let mut control_plane = service.control_plane_vips().to_vec();
+    control_plane.retain(|vip| service.has_in_status(*vip));
     let is_changed = shared != service.shared_addresses()
+        || control_plane != service.control_plane_vips()
         || dns_group.as_ref() != service.dns_group()
         || pool.as_ref() != service.pool_record()
         || used_by_nodes != service.used_by_nodes();
     let known = || service.conditions.as_deref().cloned().unwrap_or_default();
-    is_changed.then(|| StatusConditions { shared, dns_group, used_by_nodes, pool, ..known() })
+    is_changed.then(|| StatusConditions {
+        shared,
+        dns_group,
+        used_by_nodes,
+        pool,
+        control_plane,
+        ..known()
+    })
 }

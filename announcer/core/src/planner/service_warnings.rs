@@ -7,6 +7,7 @@ use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning, Warnings, add_warning};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
+use crate::planner::control_plane_services::missing_pod_on_owner;
 use crate::planner::groups::requested_lease;
 use crate::planner::ownerless;
 use crate::planner::service_eligibility::{ClassifiedServices, eligible_nodes};
@@ -102,6 +103,9 @@ pub(super) fn warnings(
         let features = &planner_state.features;
         let warnings = [
             unreachable.map(ServiceWarning::NotAnnounced),
+            missing_pod_on_owner(eligible, state)
+                .filter(|_| is_responsible)
+                .map(ServiceWarning::NotAnnounced),
             is_responsible.then(|| features.missing_route(eligible, state, config)).flatten(),
             is_owner.then(|| outside_subnets_warning(eligible, planner_state)).flatten(),
             (unknown_node && needs_node).then(|| ServiceWarning::NodeUnknown(config.node.clone())),
@@ -126,7 +130,11 @@ pub(super) fn not_announced_warning(
     use NotAnnouncedReason as Reason;
     let detail = || reason.explanation(service, &config.class);
     Some(match reason {
-        Reason::Ignored | Reason::ForeignClass | Reason::Deleting | Reason::NoEndpoints => {
+        Reason::Ignored
+        | Reason::ForeignClass
+        | Reason::NodeAddresses
+        | Reason::Deleting
+        | Reason::NoEndpoints => {
             return None;
         }
         // Another load balancer serves it.

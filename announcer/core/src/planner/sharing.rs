@@ -7,6 +7,7 @@ use crate::model::eligible_service::{GroupIdentity, GroupKey, Placement};
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::pools::AnnouncedPool;
 use crate::model::vip_groups::EligibleNodes;
+use crate::planner::control_plane_services::is_control_plane_address;
 use crate::planner::groups::{default_group_key, requested_lease};
 use crate::planner::state::PlannerState;
 use std::cmp::Ordering;
@@ -31,7 +32,11 @@ pub(super) struct Requester<'a> {
     pub(super) nodes: Option<EligibleNodes>,
     /// It needs an owner of its own for egress.
     has_egress: bool,
-    /// The pool of all its addresses, if that says where or how. So Services with a common address have the same.
+    /// Its addresses are those of the control plane. So are those of Services with a common one.
+    is_on_control_plane: bool,
+    /// Another controller writes its status, which therefore does not show that it had an address first.
+    is_followed: bool,
+    /// The pool of all its addresses, if that has announcement fields. So Services with a common address have the same.
     pool: Option<&'a Arc<AnnouncedPool>>,
 }
 
@@ -46,9 +51,13 @@ impl<'a> Requester<'a> {
         let has_egress = all.common.cluster.places_for_egress(service);
         let pool = vips.first().and_then(|vip| all.common.cluster.pools.of(*vip));
         let leased_interfaces = features.leased_interfaces(&service.key, &vips);
+        let is_on_control_plane =
+            vips.iter().any(|vip| is_control_plane_address(*vip, service, &all.common));
         Self {
             service,
             vips,
+            is_on_control_plane,
+            is_followed: all.common.cluster.is_followed(service),
             dns_name: features.dns_name(&service.key),
             leased_interfaces,
             nodes,
@@ -71,6 +80,7 @@ impl<'a> Requester<'a> {
         let service = self.service;
         (
             !service.is_first_holder_of(vip),
+            self.is_followed,
             !service.shared_addresses().is_empty(),
             service.created,
             self.key(),
@@ -88,11 +98,12 @@ impl<'a> Requester<'a> {
 
     /// Returns its rank for the ports of `vip`; the lowest gets them. A Service that works keeps them, whatever its age.
     fn port_rank(&self, vip: Vip) -> impl Ord + use<'a> {
-        let has_ports = self.has_ports_on(vip);
+        // Other controllers list no ports in the status.
+        let has_ports = self.has_ports_on(vip) || self.is_followed;
         let has_address = self.service.has_in_status(vip);
         // Up to 0.2.0, a Service without endpoints kept its status while another one was served on its port.
         let may_be_outdated = has_ports && self.nodes.is_none();
-        (!has_ports, !has_address, may_be_outdated, self.rank(vip))
+        (!has_ports, !has_address, self.is_followed, may_be_outdated, self.rank(vip))
     }
 }
 
@@ -217,6 +228,9 @@ impl<'a, 'b> Unit<'a, 'b> {
     }
 
     fn announcement(&self, config: &Config) -> Announcement {
+        if self.leader.is_on_control_plane {
+            return Announcement::of_control_plane();
+        }
         Announcement::resolve(config, self.leader.pool, self.has_egress())
     }
 

@@ -9,6 +9,7 @@ use crate::model::state::cluster::{Cluster, ClusterEvent};
 use crate::model::state::health::HealthEvent;
 use crate::model::state::ownership::OwnershipEvent;
 use crate::planner::features::{FeatureEvent, Features};
+use crate::planner::followed_classes;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::{AddressRequest, Vip};
 use types::kubernetes::{Service, ServiceKey};
@@ -106,6 +107,10 @@ impl PlannerState {
         let has_other_peers = before.peers().ne(cluster.pools.peers());
         let mut changed = Vec::new();
         for service in cluster.services() {
+            // The pools decide which addresses it has at all.
+            if cluster.is_followed(service) {
+                changed.push(service.key.clone());
+            }
             let vips = self.vips_of(service);
             // The candidates and warnings of a pool depend on its peers.
             if has_other_peers && vips.iter().any(|vip| cluster.pools.of(*vip).is_some()) {
@@ -133,6 +138,9 @@ impl PlannerState {
     /// Applies an event, and passes what has changed about Services on to the features.
     fn apply_to_cluster(&mut self, mut event: ClusterEvent) -> Affected {
         if let ClusterEvent::ServiceUpdated(service) = &mut event {
+            if self.common.cluster.is_followed(service) {
+                followed_classes::drop_own_requests(service);
+            }
             self.features.vlans.apply_to(service, &self.common.cluster);
         }
         let cluster = &mut self.common.cluster;

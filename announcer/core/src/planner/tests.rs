@@ -3,9 +3,12 @@
 pub(super) mod bgp;
 mod candidates;
 pub(super) mod control_plane;
+mod control_plane_services;
+mod followed_classes;
 mod isolation;
 mod memory;
 mod needs;
+mod one_service;
 mod pool_edits;
 mod ready;
 mod restart_checks;

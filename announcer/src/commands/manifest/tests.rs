@@ -87,6 +87,17 @@ fn kubeconfig_with_custom_name_is_read_by_pod() {
 }
 
 #[test]
+fn static_pod_hides_the_keys_of_kubeadm_unless_its_kubeconfig_may_need_them() {
+    let pod = "pod --controlplane --interface eth0 --address 192.0.2.40";
+    let hides_keys = |more: &str| {
+        let text = print(&format!("{pod}{more}")).unwrap();
+        text.contains("mountPath: \"/etc/kubernetes/pki\"\n      subPath: kube-vip-empty")
+    };
+    assert!(hides_keys("") && hides_keys(" --k8sConfigPath /etc/kubernetes/super-admin.conf"));
+    assert!(!hides_keys(" --k8sConfigPath /etc/kubernetes/kube-vip.conf"));
+}
+
+#[test]
 fn secrets_are_named_but_not_printed() {
     let secret = |name: &&str| ((*name).to_owned(), "192.0.2.1:65000:s3cret".to_owned());
     let variables = ["bgp_peerpass", "bgp_peers", "PACKET_AUTH_TOKEN"];

@@ -17,7 +17,7 @@ const PREREQUISITES: [(&str, &str); 10] = [
 ];
 
 /// Values by option name; of switches only those that are on by default.
-const EXAMPLE_VALUES: [(&str, &str); 80] = [
+const EXAMPLE_VALUES: [(&str, &str); 84] = [
     ("address", "192.0.2.40"),
     ("dnsMode", "dual"),
     ("port", "7443"),
@@ -32,7 +32,7 @@ const EXAMPLE_VALUES: [(&str, &str); 80] = [
     ("leaseRenewDuration", "4"),
     ("leaseRetry", "2"),
     ("namespace", "red"),
-    ("loseLeadershiptTimeoutSeconds", "9"),
+    ("loseLeadershipTimeoutSeconds", "9"),
     ("prometheusHTTPServer", ":9999"),
     ("healthCheckPort", "8080"),
     ("vip_arpRate", "1000"),
@@ -59,6 +59,10 @@ const EXAMPLE_VALUES: [(&str, &str); 80] = [
     ("egress_podcidr", "10.244.0.0/16"),
     ("egress_servicecidr", "10.43.0.0/16"),
     ("log", "4"),
+    ("logFormat", "json"),
+    ("logTimestampFormat", "unix-ms"),
+    ("controlPlaneServiceNamespaces", "traefik"),
+    ("lbClassesFromStatus", "example.com/gateway"),
     ("k8sConfigPath", "/etc/other/admin.conf"),
     ("kubernetes_addr", "https://192.0.2.1:6443"),
     ("localAS", "65010"),

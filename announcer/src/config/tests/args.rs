@@ -49,7 +49,37 @@ fn one_lease_elects_for_services_or_the_control_plane() {
     assert_eq!(lease("--controlplane --address=192.0.2.40 --helloInterval=0"), "plndr-cp-lock");
     assert_eq!(lease("--services --helloInterval=0"), "plndr-svcs-lock");
     let same = "--controlplane --address=192.0.2.40 --services --servicesLeaseName=plndr-cp-lock";
-    assert!(flags(same).unwrap_err().0[0].contains("use another name"));
+    assert_eq!(lease(same), "plndr-cp-lock.services");
+}
+
+#[test]
+fn control_plane_address_is_shared_by_equal_lease_names_or_named_namespaces() {
+    let namespaces = |more: &str| {
+        let text = format!("--controlplane --address=192.0.2.40 --services --port=7443 {more}");
+        let config = read(&text.split_whitespace().collect::<Vec<_>>(), &[]).unwrap();
+        let sharing = config.planner.control_plane_sharing?;
+        assert!(sharing.used_ports.contains(&ServicePort::tcp(7443)));
+        Some(Vec::from_iter(sharing.namespaces).join(" "))
+    };
+    let (same, named) =
+        ("--servicesLeaseName=plndr-cp-lock", "--controlPlaneServiceNamespaces=b,a");
+    assert_eq!(namespaces(""), None);
+    assert_eq!(namespaces(same).as_deref(), Some(""), "all may ask");
+    assert_eq!(namespaces(named).as_deref(), Some("a b"));
+    assert_eq!(namespaces(&format!("{same} {named}")).as_deref(), Some("a b"));
+    assert_eq!(namespaces(&format!("{same} --tenantIsolation")), None);
+    assert_eq!(namespaces(&format!("{named} --tenantIsolation")).as_deref(), Some("a b"));
+}
+
+#[test]
+fn newer_flags_of_the_original_are_taken() {
+    let text = "--services --logFormat=JSON --logTimestampFormat=unix-ms --enablePprof \
+                --pprofHTTPServer=:6060 --loseLeadershipTimeoutSeconds=5";
+    let format = read(&text.split_whitespace().collect::<Vec<_>>(), &[]).unwrap().log_format;
+    assert_eq!(format.is_json, Some(true));
+    assert_eq!(format.timestamp, shared::log::TimestampFormat::UnixMilliseconds);
+    assert!(read(&["--services", "--loseLeadershiptTimeoutSeconds=5"], &[]).is_ok());
+    assert!(read(&["--services"], &[("vip_logformat", "xml")]).is_err());
 }
 
 #[test]

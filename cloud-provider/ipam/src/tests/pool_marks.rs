@@ -1,4 +1,4 @@
-//! The mark on Services whose pool says where or how it is announced.
+//! The mark on Services whose pool has announcement fields.
 
 use crate::service_write::Edit;
 use crate::state::Event;

@@ -1,6 +1,7 @@
 //! The provider's part of the condition `kube-vip.io/Ready`, and its hints at a missing ConfigMap.
 
-use super::cluster::{IpamFixture, pools_seen, service};
+use super::cluster::{IpamFixture, annotated, pools_seen, service};
+use crate::free_addresses::Reserver;
 use crate::ready_condition::ReadyConditions;
 use crate::state::Event;
 use std::time::Duration;
@@ -78,6 +79,30 @@ fn healthy_service_costs_no_write() {
         fixture.node_writes(Some("10.0.0.1"), ready);
         assert_eq!(fixture.run(600), 0);
     }
+}
+
+#[test]
+fn request_for_the_control_plane_address_is_refused_unless_a_node_grants_it() {
+    const VIP: &str = "192.0.2.10";
+    let fixture = || {
+        let mut fixture = Fixture::new(&POOLS, annotated("shop", "web", VIP));
+        let reserved = [VIP.parse().unwrap()].into();
+        let event = Event::ReservedAddressesChanged(Reserver::ControlPlaneVip, reserved);
+        fixture.provider.ipam.apply(event);
+        assert_eq!(fixture.run(2), 0);
+        fixture
+    };
+    let mut refused = fixture();
+    assert_eq!((refused.run(60), refused.reason()), (1, Some("StaticConflict")));
+    let refusal = refused.provider.plan().refusals[&refused.web].to_string();
+    assert!(refusal.contains("svc_control_plane_namespaces"), "{refusal}");
+
+    let mut granted = fixture();
+    granted.node_writes(Some(VIP), Some(Ready::Announced));
+    granted.provider.edit(&granted.web, |web| {
+        web.conditions.get_or_insert_default().control_plane = vec![VIP.parse().unwrap()];
+    });
+    assert_eq!((granted.run(600), granted.provider.plan().refusals.len()), (0, 0));
 }
 
 #[test]

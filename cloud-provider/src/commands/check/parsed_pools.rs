@@ -5,7 +5,7 @@ use ipam::announcing_nodes::AnnouncingNodes;
 use serde::Serialize;
 use shared::cli::format_table;
 use types::address::Family;
-use types::pools::{Pool, PoolAnnouncement, Pools, Supply, vip_from_number};
+use types::pools::{NODES, Pool, PoolAnnouncement, Pools, Supply, vip_from_number};
 
 /// A valid pool. The JSON form is documented in docs/reference/cli.md.
 #[derive(Debug, Serialize)]
@@ -34,7 +34,10 @@ pub(super) fn parse_pools(pools: &Pools, nodes: Option<&AnnouncingNodes<'_>>) ->
     let mut parsed = Vec::new();
     for pool in pools.valid() {
         let announcement = pool.announcement.as_ref().unwrap_or(&by_settings);
-        let announcing = nodes.map(|nodes| nodes.of_pool(announcement));
+        let announcing = nodes.map(|nodes| match &pool.node_pool {
+            Some(node_pool) => nodes.of_node_pool(node_pool),
+            None => nodes.of_pool(announcement),
+        });
         let mut preferred = None;
         if let Some((nodes, announcing)) = nodes.zip(announcing.as_ref())
             && !announcement.preferred_nodes.is_empty()
@@ -43,7 +46,10 @@ pub(super) fn parse_pools(pools: &Pools, nodes: Option<&AnnouncingNodes<'_>>) ->
         }
         parsed.push(ParsedPool {
             pool: pool.key.clone(),
-            addresses: pool.families().flat_map(|family| ranges(pool, family)).collect(),
+            addresses: match &pool.node_pool {
+                Some(_) => vec![NODES.to_owned()],
+                None => pool.families().flat_map(|family| ranges(pool, family)).collect(),
+            },
             auto_assign: pool.rules.auto_assign && pools.shadowed_by(&pool.key).is_none(),
             namespaces: namespaces(pool),
             services: pool.rules.services.iter().map(ToString::to_string).collect(),
@@ -90,7 +96,7 @@ pub(super) fn pool_table(pools: &[ParsedPool]) -> String {
     format_table(["POOL", "AUTO-ASSIGN", "PRIORITY", "NAMESPACES", "SERVICES", "ADDRESSES"], &rows)
 }
 
-/// Returns the table of the pools that say where or how they are announced, if there are any.
+/// Returns the table of the pools with announcement fields, if there are any.
 pub(super) fn announcement_table(pools: &[ParsedPool]) -> Option<String> {
     let rows: Vec<_> = pools
         .iter()

@@ -37,6 +37,9 @@ rules:
 - apiGroups: [""]   # their addresses are not given to Services
   resources: [nodes]
   verbs: [list, watch]
+- apiGroups: [discovery.k8s.io]   # "addresses: nodes" with policy Local: which nodes have a ready pod
+  resources: [endpointslices]
+  verbs: [list, watch]
 - apiGroups: [""]
   resources: [events]
   verbs: [create]

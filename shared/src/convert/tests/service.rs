@@ -147,6 +147,7 @@ fn announcer_annotations_are_kept() {
     });
     let expected = ServiceOptions {
         misspelt_annotation: None,
+        external_ips: Box::default(),
         applied: Default::default(),
         by_provider: Default::default(),
         allocation_record: None,
@@ -355,4 +356,28 @@ fn slice_is_kept_without_endpoints_but_not_without_service() {
     assert_eq!(read_slice(orphan.clone()), None);
     orphan["metadata"].as_object_mut().unwrap().remove("labels");
     assert_eq!(read_slice(orphan), None);
+}
+
+#[test]
+fn gateway_service_of_cilium_is_served_by_all_nodes_unless_it_selects_pods() {
+    let gateway = |selector: Value| {
+        let service = read(json!({
+            "metadata": {"name": "cilium-gateway-web", "labels": {"io.cilium.gateway/owning-gateway": "web"}},
+            "spec": {"type": "LoadBalancer", "externalTrafficPolicy": "Local", "selector": selector},
+        }));
+        (service.options.without_endpoints, service.traffic_policy)
+    };
+    assert_eq!(gateway(Value::Null), (true, TrafficPolicy::Cluster));
+    assert_eq!(gateway(json!({"app": "web"})), (false, TrafficPolicy::Local));
+}
+
+#[test]
+fn external_ips_are_read_of_load_balancers_only() {
+    let listed = |kind| {
+        let ips = ["192.0.2.7", "no address", "192.0.2.7", "2001:db8::7"];
+        let service = read(json!({"metadata": {}, "spec": {"type": kind, "externalIPs": ips}}));
+        service.options.external_ips.iter().map(ToString::to_string).collect::<Vec<_>>()
+    };
+    assert_eq!(listed("LoadBalancer"), ["192.0.2.7", "2001:db8::7"]);
+    assert_eq!(listed("ClusterIP"), [""; 0]);
 }

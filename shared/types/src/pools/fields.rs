@@ -78,6 +78,10 @@ impl<'a> KnownFields<'a> {
         Ok(Self(values))
     }
 
+    pub(super) fn has(&self, field: &str) -> bool {
+        self.0.contains_key(field)
+    }
+
     /// Parses `field`, if it is set. An error begins with its name.
     pub(super) fn get<T>(
         &self,

@@ -10,7 +10,7 @@ use crate::pools::Pools;
 /// Who decides how an address is announced, by the ConfigMap alone.
 #[derive(PartialEq)]
 enum Decider<'a> {
-    /// The valid pool with this key, which says where or how it is announced.
+    /// The valid pool with this key, which has announcement fields.
     Pool(&'a str),
     Settings,
 }

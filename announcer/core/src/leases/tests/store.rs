@@ -32,7 +32,7 @@ pub(super) fn lease_sync(node: &str) -> LeaseSync {
         renew_deadline: Duration::from_secs(3),
         retry_period: Duration::from_secs(1),
     };
-    LeaseSync::new(ElectionConfig { lease: default_lease(), settings })
+    LeaseSync::new(ElectionConfig { lease: default_lease(), shared_legacy_lease: None, settings })
 }
 
 /// Returns the groups of a node that may own `known` and owns `owned` with these epochs.

@@ -92,11 +92,14 @@ impl ClusterEvent {
             || !service.shared_addresses().is_empty()
             || !service.used_by_nodes().is_empty()
             || service.pool_record().is_some()
+            || !service.control_plane_vips().is_empty()
             || service.ready().is_some()
             || service.dns_group().is_some();
+        // The cloud provider removes what it has written for the addresses of nodes.
+        let is_left_alone = service.ignored || service.node_pool().is_some();
         match service.kind {
             ServiceType::LoadBalancer => Self::ServiceUpdated(service),
-            ServiceType::Other if has_leftovers && !service.ignored => {
+            ServiceType::Other if has_leftovers && !is_left_alone => {
                 Self::FormerLoadBalancerUpdated(service)
             }
             ServiceType::Other => Self::ServiceDeleted(service.key),
@@ -150,6 +153,8 @@ pub struct Cluster {
     follows_status: bool,
     /// [`Config::class`].
     class: ClassRule,
+    /// [`Config::followed_classes`].
+    followed_classes: BTreeSet<String>,
     /// [`Config::dsr`].
     dsr_by_default: bool,
     pending_lists: BTreeSet<InitialList>,
@@ -188,6 +193,7 @@ impl Default for Cluster {
             pools: KnownPools::default(),
             follows_status: false,
             class: ClassRule { name: String::new(), accept_unset: true },
+            followed_classes: BTreeSet::new(),
             dsr_by_default: false,
             pending_lists: [InitialList::Services, InitialList::EndpointSlices, InitialList::Nodes]
                 .into(),
@@ -201,6 +207,7 @@ impl Cluster {
         let mut cluster = Self {
             follows_status: !config.update_status,
             class: config.class.clone(),
+            followed_classes: config.followed_classes.clone(),
             dsr_by_default: config.dsr,
             ..Self::default()
         };
@@ -528,6 +535,12 @@ impl Cluster {
     /// needs the addresses of Nodes, by which k3s announces Services.
     pub(crate) const fn follows_status(&self) -> bool {
         self.follows_status && self.addresses.nodes().is_some()
+    }
+
+    /// Returns whether `service` has a class whose addresses are announced from the status.
+    pub(crate) fn is_followed(&self, service: &Service) -> bool {
+        let class = service.load_balancer_class.as_ref();
+        class.is_some_and(|class| self.followed_classes.contains(class))
     }
 
     /// Returns the addresses in the status of `service`, without those that are known to belong to a Node.

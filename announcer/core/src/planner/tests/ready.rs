@@ -1,117 +1,15 @@
 //! The condition `kube-vip.io/Ready`: who writes it, when, and that it costs a healthy Service no write.
 
 use super::bgp::config_for_all_nodes;
+use super::one_service::{Fixture, owned};
 use super::*;
 use crate::bgp::route_delivery::SessionResult;
-use crate::model::interface::{AddressOwner, HostAddress};
 use crate::model::state::ownership::OwnershipEvent;
-use crate::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
 use crate::planner::features::FeatureEvent;
 use types::kubernetes::{Node, NodeHealth};
 use types::ready::{Problem, Ready};
 
 const VIP: &str = "192.0.2.1";
-
-/// The node n1 in 192.0.2.0/24, and an API server with one Service.
-struct Fixture {
-    planner: Planner,
-    web: Service,
-    seconds: u64,
-    writes: usize,
-}
-
-impl Fixture {
-    fn new(config: Config, web: Service) -> Self {
-        let address = HostAddress {
-            interface: eth0(),
-            ip: "192.0.2.11".parse().unwrap(),
-            prefix_len: 24,
-            owner: AddressOwner::OtherProgram,
-            is_temporary: false,
-        };
-        let mut fixture = Self { planner: Planner::new(config), web, seconds: 0, writes: 0 };
-        fixture.input(start());
-        fixture.input([Event::Network(NetworkEvent::AddressUpdated(address))]);
-        fixture.edit(|_| {});
-        fixture
-    }
-
-    /// This node owns the default group, and announces the Service.
-    fn announced(web: Service) -> Self {
-        let mut fixture = Self::new(config(), web);
-        let vip = fixture.web.loadbalancer_ips.clone().unwrap();
-        fixture.input([endpoint(&fixture.web.clone()), owned(1, &[&vip]), installed(&vip)]);
-        fixture.run(1);
-        fixture
-    }
-
-    fn now(&self) -> Time {
-        Time::at(Duration::from_secs(self.seconds))
-    }
-
-    fn input(&mut self, events: impl IntoIterator<Item = Event>) {
-        for event in events {
-            self.planner.handle_input(self.now(), event);
-        }
-    }
-
-    fn edit(&mut self, edit: impl FnOnce(&mut Service)) {
-        edit(&mut self.web);
-        self.input([Event::Cluster(ClusterEvent::for_service(self.web.clone()))]);
-    }
-
-    fn set_ready(&mut self, ready: Ready) {
-        self.edit(|web| web.conditions.get_or_insert_default().set_ready(Some(ready)));
-    }
-
-    /// Lets time pass, and makes the planned writes. Returns how many there were.
-    fn run(&mut self, seconds: u64) -> usize {
-        let before = self.writes;
-        for _ in 0..seconds {
-            for plan in self.planner.handle_timeout(self.now()) {
-                let Some(update) = plan.status_updates.get(&self.web.key) else { continue };
-                self.writes += 1;
-                self.edit(|web| apply_update(web, update));
-            }
-            self.seconds += 1;
-        }
-        self.writes - before
-    }
-
-    /// Returns status and reason of the condition.
-    fn condition(&self) -> Option<(bool, &str)> {
-        let ready = self.web.ready()?;
-        Some((ready.is_true(), ready.problem().map_or("", |problem| &problem.reason)))
-    }
-
-    fn message(&self) -> &str {
-        &self.web.ready().unwrap().problem().unwrap().message
-    }
-}
-
-fn eth0() -> InterfaceName {
-    InterfaceName("eth0".to_owned())
-}
-
-/// This node owns the default group, of which it has probed `vips`.
-fn owned(epoch: u64, vips: &[&str]) -> Event {
-    let owned = OwnedGroup {
-        name: GroupName("lease:kube-system/plndr-svcs-lock".to_owned()),
-        epoch: Epoch(epoch),
-        since: Time::START,
-        owner_lost_at: None,
-        reason: TakeoverReason::Unowned,
-        vips: vips.iter().map(|vip| vip.parse().unwrap()).collect(),
-        announce_generation: 0,
-    };
-    let groups = BTreeMap::from([(GroupId::from(&owned.name), owned)]);
-    let ownership = Ownership { groups, settled: true, ..Ownership::default() };
-    Event::Ownership(OwnershipEvent::OwnershipChanged([(eth0(), ownership)].into()))
-}
-
-fn installed(vip: &str) -> Event {
-    Event::Ownership(OwnershipEvent::AnnouncedVipsChanged([(eth0(), vip.parse().unwrap())].into()))
-}
 
 fn no_endpoints() -> Event {
     Event::Cluster(ClusterEvent::EndpointSliceDeleted(ObjectKey::new("shop", "web-1")))

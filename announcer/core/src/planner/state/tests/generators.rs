@@ -76,6 +76,7 @@ pub(crate) enum Subject {
     Probes,
     ApiServerAddresses,
     ControlPlaneLease,
+    ControlPlaneRecord,
     TenantPools,
     Peers,
     Proxy,
@@ -168,6 +169,7 @@ fn cluster_subject(event: &ClusterEvent) -> Option<Subject> {
             ReservedAddressEvent::NodesAwaited(_) => Subject::AwaitedNodes,
             ReservedAddressEvent::ApiServerAddressesChanged(_) => Subject::ApiServerAddresses,
             ReservedAddressEvent::ControlPlaneLeaseRead(_) => Subject::ControlPlaneLease,
+            ReservedAddressEvent::ControlPlaneRecordRead(_) => Subject::ControlPlaneRecord,
             ReservedAddressEvent::ClusterIpsChanged(key, _) => Subject::ClusterIps(key.clone()),
         },
         ClusterEvent::ServicesSynced
@@ -460,6 +462,7 @@ fn service_options() -> impl Strategy<Value = ServiceOptions> {
                 dsr: DsrOptions { request, ..DsrOptions::default() },
                 lost_nodes: None,
                 misspelt_annotation: None,
+                external_ips: Box::default(),
                 port_mapping: forward.then(|| {
                     Box::new(PortMappingOptions { requested: true, ..Default::default() })
                 }),

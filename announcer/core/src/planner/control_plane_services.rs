@@ -1,0 +1,164 @@
+//! Services on the control-plane address. Such a Service only gets the address in its status, by which
+//! kube-proxy serves its ports there. It is in no VIP group, so nothing that happens to it can move
+//! or remove the address.
+
+use crate::model::config::Config;
+use crate::model::eligible_service::EligibleService;
+use crate::model::problems::NotAnnouncedReason;
+use crate::model::state::State;
+use crate::model::vip_groups::EligibleNodes;
+use types::address::Vip;
+use types::annotations::{DSR, EGRESS, IGNORE_SERVICE_SECURITY};
+use types::host_ports;
+use types::kubernetes::Service;
+
+const SETTING: &str = "svc_control_plane_namespaces";
+
+/// Returns whether `vip` of `service` is an address of the control plane.
+pub(super) fn is_control_plane_address(vip: Vip, service: &Service, state: &State) -> bool {
+    if state.control_plane.iter().flatten().any(|own| *own == vip)
+        || state.cluster.addresses.control_plane().contains(&vip.ip())
+    {
+        return true;
+    }
+    // A node that cannot read the Lease, or resolve the name, must not announce it for the Service.
+    !knows_addresses(state) && service.control_plane_vips().contains(&vip)
+}
+
+fn knows_addresses(state: &State) -> bool {
+    state.control_plane.as_ref().is_some_and(|vips| !vips.is_empty())
+        || !state.cluster.addresses.control_plane().is_empty()
+}
+
+/// Checks a Service that has the address in its status. kube-proxy follows the status alone, so this
+/// also applies to one that is ignored, is being deleted, or has a typing error in its request.
+pub(super) fn check_status(
+    service: &Service,
+    state: &State,
+    config: &Config,
+) -> Result<(), NotAnnouncedReason> {
+    if !config.class.accepts(service.load_balancer_class.as_deref()) {
+        return Ok(());
+    }
+    for vip in service.control_plane_vips().iter().filter(|vip| service.has_in_status(**vip)) {
+        if !is_control_plane_address(*vip, service, state) {
+            let detail = format!("{vip} is not the control-plane address any more");
+            return Err(NotAnnouncedReason::AddressTaken(detail));
+        }
+        check_service(*vip, service, state, config)?;
+    }
+    Ok(())
+}
+
+/// Returns whether `vips` of `service` are those of the control plane.
+///
+/// # Errors
+/// One of them is, and the Service may not have it.
+pub(super) fn check_request(
+    service: &Service,
+    vips: &[Vip],
+    state: &State,
+    config: &Config,
+) -> Result<bool, NotAnnouncedReason> {
+    let is_of_control_plane = |vip: &Vip| is_control_plane_address(*vip, service, state);
+    let Some(vip) = vips.iter().copied().find(is_of_control_plane) else { return Ok(false) };
+    check_service(vip, service, state, config)?;
+    // The addresses of a Service move together.
+    if let Some(other) = vips.iter().find(|other| !is_of_control_plane(other)) {
+        return Err(NotAnnouncedReason::AddressTaken(format!(
+            "{vip} is the control-plane address, and {other} is not: use two Services"
+        )));
+    }
+    Ok(true)
+}
+
+fn check_service(
+    vip: Vip,
+    service: &Service,
+    state: &State,
+    config: &Config,
+) -> Result<(), NotAnnouncedReason> {
+    let obstacle = missing_permission(service, config)
+        .or_else(|| used_port(service, state, config))
+        .or_else(|| dangerous_feature(service, state, config));
+    match obstacle {
+        Some(obstacle) => Err(NotAnnouncedReason::AddressTaken(format!(
+            "{vip} is the control-plane address, {obstacle}"
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn missing_permission(service: &Service, config: &Config) -> Option<String> {
+    // Its controller writes the status, so nothing here could take a port back.
+    if !config.class.accepts(service.load_balancer_class.as_deref()) {
+        return Some("use another address".to_owned());
+    }
+    let namespace = &*service.key.namespace;
+    let may_ask = config.control_plane_sharing.as_ref().is_some_and(|sharing| {
+        sharing.namespaces.is_empty() || sharing.namespaces.contains(namespace)
+    });
+    if may_ask {
+        return None;
+    }
+    Some(format!("use another address, or ask the administrator to add {namespace} to {SETTING}"))
+}
+
+fn used_port(service: &Service, state: &State, config: &Config) -> Option<String> {
+    let recorded = &state.cluster.addresses.control_plane_record.ports;
+    // The API server may listen on any port, also on 443.
+    if config.control_plane.is_none() && knows_addresses(state) && recorded.is_empty() {
+        return Some(
+            "and its Lease does not say which ports it uses: upgrade kube-vip on the control planes"
+                .to_owned(),
+        );
+    }
+    let own = &config.control_plane_sharing.as_ref()?.used_ports;
+    service.ports.iter().find_map(|port| {
+        let is_configured = own.contains(port) || recorded.contains(port);
+        let by_settings = is_configured.then_some("the control plane or kube-vip");
+        let purpose = host_ports::purpose(*port).or(by_settings)?;
+        Some(format!("where port {port} is for {purpose}: use another port, or another address"))
+    })
+}
+
+fn dangerous_feature(service: &Service, state: &State, config: &Config) -> Option<String> {
+    if state.network.has_ipvs() {
+        return Some(
+            "which kube-proxy in mode ipvs would put on all nodes: use another address, or change \
+             the mode and remove the interface kube-ipvs0"
+                .to_owned(),
+        );
+    }
+    if service.wants_egress() {
+        return Some(format!("which cannot follow pods for egress: remove {EGRESS}"));
+    }
+    if service.wants_dsr(config.dsr) {
+        return Some(format!("which cannot have direct server return: set {DSR} to false"));
+    }
+    if config.port_filter && !service.options.ignore_service_security {
+        return Some(format!(
+            "where the port filter would close the API server: set {IGNORE_SERVICE_SECURITY} to true"
+        ));
+    }
+    None
+}
+
+/// Returns why clients do not reach a Service with policy Local on the control-plane address.
+pub(super) fn missing_pod_on_owner(
+    eligible: &EligibleService<'_>,
+    state: &State,
+) -> Option<String> {
+    if !eligible.announcement().by_control_plane {
+        return None;
+    }
+    let EligibleNodes::Only(nodes) = &eligible.eligible_nodes else { return None };
+    let owner = state.cluster.addresses.control_plane_record.owner.as_ref()?;
+    if nodes.contains_key(owner) {
+        return None;
+    }
+    Some(format!(
+        "the control-plane address is on node {owner}, and externalTrafficPolicy Local needs a \
+         ready pod there: run one on each control plane, or set externalTrafficPolicy to Cluster"
+    ))
+}

@@ -1,0 +1,106 @@
+//! `spec.externalIPs` of a load balancer as the weakest request for addresses. Envoy Gateway puts the
+//! addresses of a Gateway there.
+//!
+//! The field is older than this meaning, and often has addresses of nodes. So it counts only inside a
+//! pool that admits the Service, and only when an address is chosen or the field is edited.
+
+use crate::admission::fault_that_may_hide;
+use crate::allocation_record::{AllocationRecord, short_hash};
+use crate::pool_choice::{invalid_pool_refusal, requested_pool};
+use crate::refusal::{Refusal, RefusalReason};
+use crate::state::{IpamState, ServiceRecord, annotated_vips};
+use types::address::{AddressRequest, Vip, format_address_list};
+use types::annotations::LOADBALANCER_IPS;
+use types::kubernetes::Service;
+use types::limits::{MAX_ADDRESS_PORTS, MAX_ADDRESSES, check_limit};
+use types::pools::Pools;
+
+const FIELD: &str = "spec.externalIPs";
+
+/// Returns the value by which an edit of the field is recognised; 0 if it is empty.
+pub(crate) fn external_ips_hash(service: &Service) -> u32 {
+    let mut listed = service.options.external_ips.to_vec();
+    if listed.is_empty() {
+        return 0;
+    }
+    listed.sort_unstable();
+    let requests: Vec<_> = listed.into_iter().map(AddressRequest::Vip).collect();
+    short_hash(&format_address_list(&requests)).max(1)
+}
+
+/// Returns whether the Service holds `vip` only so that it is not chosen for another one.
+pub(crate) fn is_only_external(record: &ServiceRecord, vip: Vip) -> bool {
+    let service = &record.service;
+    service.options.external_ips.contains(&vip)
+        && !record.owned.contains(&vip)
+        && !service.has_in_status(vip)
+        && !annotated_vips(service).contains(&vip)
+}
+
+/// Returns whether the field was edited since the provider has chosen the addresses. Services of 0.4.0
+/// have no record of it, so the upgrade moves none.
+pub(crate) fn has_edited_external_ips(service: &Service) -> bool {
+    AllocationRecord::current(service).is_some_and(|current| {
+        (current.is_from_pool || current.is_external)
+            && current.external_ips != external_ips_hash(service)
+    })
+}
+
+/// Returns the addresses in the field that count.
+fn counting_addresses(service: &Service, pools: &Pools) -> Result<Vec<AddressRequest>, Refusal> {
+    let mut addresses = Vec::new();
+    for vip in service.options.external_ips.iter().copied() {
+        if !service.families.is_empty() && !service.families.contains(&vip.family()) {
+            continue;
+        }
+        let is_admitted = pools.admits_address(service, vip);
+        // The Service waits, so that a typo does not give it another address.
+        if is_admitted.is_none()
+            && let Some(error) = fault_that_may_hide(pools, service, vip)
+        {
+            return Err(invalid_pool_refusal(error));
+        }
+        if is_admitted == Some(true)
+            && requested_pool(pools, service)?.is_none_or(|pool| pool.covers(vip))
+        {
+            addresses.push(AddressRequest::Vip(vip));
+        }
+    }
+    Ok(addresses)
+}
+
+impl IpamState {
+    /// Returns the addresses that the Service gets by the field; none if it requests none that count.
+    pub(crate) fn external_addresses(
+        &self,
+        record: &ServiceRecord,
+        pools: &Pools,
+    ) -> Result<Vec<AddressRequest>, Refusal> {
+        let addresses = counting_addresses(&record.service, pools)?;
+        let all_ports = addresses.len().saturating_mul(record.service.ports.len());
+        let unit = "ports on all its addresses together";
+        check_limit(FIELD, addresses.len(), "addresses", MAX_ADDRESSES)
+            .and(check_limit("the Service", all_ports, unit, MAX_ADDRESS_PORTS))
+            .map_err(|message| Refusal::new(RefusalReason::LimitExceeded, message))?;
+        self.check_requested(record, &addresses)?;
+        Ok(addresses)
+    }
+}
+
+/// Returns the warning for a Service that has `addresses`, and others in the field that count.
+pub(crate) fn unmet_external_ips(
+    service: &Service,
+    pools: &Pools,
+    addresses: &[AddressRequest],
+) -> Option<String> {
+    let mut unmet = counting_addresses(service, pools).ok()?;
+    unmet.retain(|address| !addresses.contains(address));
+    if unmet.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "{FIELD} requests {}, but the present address takes precedence: put that address into the \
+         annotation {LOADBALANCER_IPS}, or create the Service again without it",
+        format_address_list(&unmet)
+    ))
+}

@@ -1,0 +1,237 @@
+//! The status of a Service in a pool with `addresses: nodes`: which nodes it lists.
+
+use crate::state::IpamState;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use types::address::{Family, Vip};
+use types::kubernetes::{FamilyPolicy, Ingress, Service, ServiceKey, ServiceType, TrafficPolicy};
+use types::labels::Labels;
+use types::limits::MAX_LISTED_NODES;
+use types::pools::{NAMED_POOL_PREFIX, NodePool};
+use types::ready::Ready;
+use types::status_conditions::NodePoolRecord;
+
+/// Reason of the condition while no node has a ready pod, which is usual for a moment.
+pub(crate) const NO_ENDPOINTS: &str = "NoEndpoints";
+/// Reason of the condition if no node can be listed for another cause.
+pub(crate) const NO_NODES: &str = "NoNodes";
+
+/// The fields of a Node in use.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeInfo {
+    /// Its labels, for the selectors of pools.
+    pub labels: Labels,
+    /// Its kubelet reports it as ready, and it has a network. A cordon does not matter.
+    pub is_ready: bool,
+    /// Its `ExternalIP` addresses, followed by its `InternalIP` addresses.
+    pub addresses: Vec<Vip>,
+}
+
+/// The nodes with a ready pod of each Service; `None` if the role does not allow reading that.
+pub type ReadyPods = Option<BTreeMap<ServiceKey, BTreeSet<String>>>;
+
+/// What is known of nodes and pods.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct NodeView {
+    nodes: BTreeMap<String, NodeInfo>,
+    /// All Nodes were listed.
+    is_synced: bool,
+    /// For each Service that was looked at, the nodes with its ready pods.
+    ready_pods: BTreeMap<ServiceKey, BTreeSet<String>>,
+    are_pods_forbidden: bool,
+}
+
+/// The status that a Service should have.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct NodeStatus {
+    /// `None`: it leaves its pool, and its addresses are removed.
+    pub(crate) record: Option<NodePoolRecord>,
+    /// Its condition while it stays.
+    pub(crate) ready: Option<Ready>,
+}
+
+/// A node of a pool, with its addresses for one Service.
+struct Candidate<'a> {
+    name: &'a str,
+    is_ready: bool,
+    vips: Vec<Vip>,
+    /// The status has it now.
+    is_listed: bool,
+}
+
+impl IpamState {
+    pub(crate) fn apply_node(&mut self, name: String, node: Option<NodeInfo>) {
+        match node {
+            Some(node) => self.node_view.nodes.insert(name, node),
+            None => self.node_view.nodes.remove(&name),
+        };
+        self.mark_node_statuses_changed();
+    }
+
+    pub(crate) fn mark_nodes_synced(&mut self) {
+        self.node_view.is_synced = true;
+        self.mark_node_statuses_changed();
+    }
+
+    pub(crate) fn apply_ready_pods(&mut self, ready_pods: ReadyPods) {
+        self.node_view.are_pods_forbidden = ready_pods.is_none();
+        if let Some(ready_pods) = ready_pods {
+            self.node_view.ready_pods = ready_pods;
+        }
+        self.mark_node_statuses_changed();
+    }
+
+    fn mark_node_statuses_changed(&mut self) {
+        self.changed.extend(self.node_ports.members.keys().cloned());
+    }
+
+    /// Returns the Services whose status depends on where their pods are.
+    #[must_use]
+    pub fn services_that_follow_pods(&self) -> BTreeSet<ServiceKey> {
+        let members = self.node_ports.members.keys().filter_map(|key| self.records.get(key));
+        let local = members.filter(|it| it.service.traffic_policy == TrafficPolicy::Local);
+        local.map(|record| record.service.key.clone()).collect()
+    }
+
+    /// Returns the status that `service` should have; `None` if it has nothing to do with such a pool.
+    pub(crate) fn node_status(&self, service: &Service) -> Option<NodeStatus> {
+        let present = service.node_pool();
+        let unchanged = || NodeStatus { record: present.cloned(), ready: service.ready().cloned() };
+        let Some(name) = self.node_ports.members.get(&service.key) else {
+            // A load balancer of another class may have another provider.
+            present.filter(|_| self.is_managed(service) || service.kind == ServiceType::Other)?;
+            let is_decided = self.is_planning() && !self.to_reconcile.contains(&service.key);
+            return Some(if is_decided {
+                NodeStatus { record: None, ready: None }
+            } else {
+                unchanged()
+            });
+        };
+        let pool = self.pools.as_ref().and_then(|pools| pools.named(name)?.as_ref().ok());
+        let Some(nodes) = pool.and_then(|pool| pool.node_pool.as_ref()) else {
+            return Some(unchanged());
+        };
+        let (vips, ready) = match self.listed_addresses(service, name, nodes) {
+            Ok(vips) if vips.is_empty() => (vips, Some(no_endpoints())),
+            Ok(vips) => (vips, Some(Ready::OnNodes)),
+            Err(Obstacle::NotKnownYet) => return Some(unchanged()),
+            Err(Obstacle::NoNode(ready)) => (Vec::new(), Some(ready)),
+            Err(Obstacle::PodsForbidden) => {
+                (present_vips(service).collect(), Some(pods_forbidden()))
+            }
+        };
+        let entry = |vip: Vip| Ingress { ip: vip.ip(), is_vip: true, ports: service.ports.clone() };
+        let ingress = vips.into_iter().map(entry).collect();
+        let record = NodePoolRecord { pool: name.clone(), ports: service.ports.clone(), ingress };
+        Some(NodeStatus { record: Some(record), ready })
+    }
+
+    /// Returns the addresses for the status; none if no node has a pod that the Service needs.
+    fn listed_addresses(
+        &self,
+        service: &Service,
+        name: &str,
+        pool: &NodePool,
+    ) -> Result<Vec<Vip>, Obstacle> {
+        let view = &self.node_view;
+        if !view.is_synced {
+            return Err(Obstacle::NotKnownYet);
+        }
+        let mut candidates = self.candidates(service, pool);
+        if candidates.is_empty() {
+            return Err(Obstacle::NoNode(no_nodes(name)));
+        }
+        if candidates.iter().any(|node| node.is_ready) {
+            candidates.retain(|node| node.is_ready);
+        } else if candidates.iter().any(|node| node.is_listed) {
+            // More likely the control plane has lost sight of them, and then their pods look unready, too.
+            candidates.retain(|node| node.is_listed);
+            return Ok(addresses_of(candidates, service));
+        }
+        if service.traffic_policy == TrafficPolicy::Local {
+            let with_pods = match view.ready_pods.get(&service.key) {
+                _ if view.are_pods_forbidden => return Err(Obstacle::PodsForbidden),
+                Some(nodes) => nodes,
+                None => return Err(Obstacle::NotKnownYet),
+            };
+            candidates.retain(|node| with_pods.contains(node.name));
+        }
+        Ok(addresses_of(candidates, service))
+    }
+
+    /// Returns the nodes of `pool` that have the families of `service`, ordered by name.
+    fn candidates<'a>(&'a self, service: &Service, pool: &NodePool) -> Vec<Candidate<'a>> {
+        let families =
+            if service.families.is_empty() { &[Family::V4][..] } else { &service.families };
+        let present: BTreeSet<Vip> = present_vips(service).collect();
+        let mut candidates = Vec::new();
+        for (name, node) in self.node_view.nodes.iter().filter(|(_, it)| pool.selects(&it.labels)) {
+            // A kubelet may list whatever address its host has at the moment.
+            let own = || node.addresses.iter().copied().filter(|vip| !self.is_vip(*vip));
+            let first_of = |family: &Family| own().find(|vip| vip.family() == *family);
+            let vips: Vec<Vip> = families.iter().filter_map(first_of).collect();
+            let lacks_family = service.family_policy == FamilyPolicy::RequireDualStack
+                && vips.len() < families.len();
+            if !vips.is_empty() && !lacks_family {
+                let is_listed = vips.iter().any(|vip| present.contains(vip));
+                candidates.push(Candidate { name, is_ready: node.is_ready, vips, is_listed });
+            }
+        }
+        candidates
+    }
+
+    /// Returns whether kube-vip moves `vip` between nodes.
+    fn is_vip(&self, vip: Vip) -> bool {
+        let mut holders = self.in_use.holders(vip).filter_map(|key| self.records.get(key));
+        self.is_control_plane_address(vip)
+            || holders.any(|it| it.owned.contains(&vip) && it.service.has_in_status(vip))
+    }
+}
+
+/// Why the list does not follow from nodes and pods.
+enum Obstacle {
+    NotKnownYet,
+    NoNode(Ready),
+    PodsForbidden,
+}
+
+fn present_vips(service: &Service) -> impl Iterator<Item = Vip> {
+    let entries = service.node_pool().into_iter().flat_map(|record| &record.ingress);
+    entries.flat_map(|entry| Vip::new(entry.ip))
+}
+
+/// Returns the addresses of as many `nodes` as fit, those of the Service's first family first.
+fn addresses_of(mut nodes: Vec<Candidate<'_>>, service: &Service) -> Vec<Vip> {
+    // A new node must not displace one that clients and DNS know.
+    nodes.sort_by_key(|node| !node.is_listed);
+    nodes.truncate(MAX_LISTED_NODES);
+    let mut vips: Vec<Vip> = nodes.into_iter().flat_map(|node| node.vips).collect();
+    vips.sort_by_key(|vip| (service.families.first() != Some(&vip.family()), *vip));
+    // Nodes behind one router may have the same external address.
+    vips.dedup();
+    vips
+}
+
+fn no_endpoints() -> Ready {
+    Ready::from_provider(
+        NO_ENDPOINTS,
+        "no ready node of its pool has a ready pod of this Service, which externalTrafficPolicy Local \
+         needs: check its pods and its selector",
+    )
+}
+
+fn no_nodes(pool: &str) -> Ready {
+    let message = format!(
+        "{NAMED_POOL_PREFIX}{pool} selects no node with an address of the Service's families: correct \
+         the field nodes of the pool, the labels of the nodes, or spec.ipFamilies"
+    );
+    Ready::from_provider(NO_NODES, &message)
+}
+
+fn pods_forbidden() -> Ready {
+    Ready::from_provider(
+        NO_NODES,
+        "externalTrafficPolicy Local needs the nodes of its pods: allow the cloud provider to list and \
+         watch endpointslices, as manifests/cloud-provider.yaml does",
+    )
+}

@@ -1,0 +1,208 @@
+//! Pools with `addresses: nodes`.
+
+use super::cluster::{IpamFixture, dual_stack, pools_seen, port, reason, service};
+use crate::node_addresses::NodeInfo;
+use crate::plan::Plan;
+use crate::ready_condition::ReadyConditions;
+use crate::refusal::RefusalReason;
+use crate::state::Event;
+use std::collections::BTreeMap;
+use types::kubernetes::{Service, ServiceKey, ServiceType, TrafficPolicy};
+use types::labels::Labels;
+use types::limits::MAX_LISTED_NODES;
+use types::ready::Ready;
+
+const POOL: (&str, &str) = ("pool-hosts", "{addresses: nodes, kube-proxy-mode: nftables}");
+
+/// A provider, and a cluster with the nodes n1 to n3, of which the first two have the label `edge`.
+struct Fixture {
+    provider: IpamFixture,
+    nodes: BTreeMap<String, NodeInfo>,
+    status_writes: usize,
+}
+
+impl Fixture {
+    fn new(pools: &[(&str, &str)]) -> Self {
+        let provider = IpamFixture::with_pools(pools);
+        let mut fixture = Self { provider, nodes: BTreeMap::new(), status_writes: 0 };
+        for number in 1..=3 {
+            fixture.add_node(number);
+        }
+        fixture.provider.ipam.apply(Event::NodesSynced);
+        fixture
+    }
+
+    fn add_node(&mut self, number: usize) {
+        let labels = Labels::new([("edge", if number < 3 { "yes" } else { "no" })]);
+        let addresses = [format!("10.9.0.{number}"), format!("fd09::{number}")];
+        let addresses = addresses.map(|text| text.parse().unwrap()).into();
+        self.nodes.insert(format!("n{number}"), NodeInfo { labels, is_ready: true, addresses });
+        self.edit_node(&format!("n{number}"), |_| {});
+    }
+
+    fn edit_node(&mut self, name: &str, edit: impl FnOnce(&mut NodeInfo)) {
+        let node = self.nodes.get_mut(name).unwrap();
+        edit(node);
+        self.provider.ipam.apply(Event::NodeChanged(name.to_owned(), Some(node.clone())));
+    }
+
+    fn set_pods(&mut self, key: &ServiceKey, nodes: &[&str]) {
+        let nodes = nodes.iter().map(|name| (*name).to_owned()).collect();
+        self.provider.ipam.apply(Event::ReadyPodsChanged(Some([(key.clone(), nodes)].into())));
+    }
+
+    /// Makes all writes, also those of statuses.
+    fn settle(&mut self) -> Plan {
+        for _ in 0..100 {
+            let plan = self.provider.settle();
+            let conditions = ReadyConditions::default();
+            let mut keys = self.provider.cluster.services.keys();
+            let next = keys.find_map(|key| {
+                conditions.write(&self.provider.ipam, key).map(|write| (key.clone(), write))
+            });
+            let Some((key, write)) = next else { return plan };
+            self.status_writes += 1;
+            self.provider.edit(&key, |it| it.conditions = Some(Box::new(write.conditions)));
+        }
+        panic!("it never settles");
+    }
+
+    fn serve(&mut self, service: Service) -> ServiceKey {
+        let key = self.provider.store(service);
+        self.settle();
+        key
+    }
+
+    fn status(&mut self, key: &ServiceKey) -> String {
+        self.settle();
+        let entries = self.provider.service(key).node_pool().into_iter().flat_map(|it| &it.ingress);
+        entries.map(|entry| entry.ip.to_string()).collect::<Vec<_>>().join(",")
+    }
+
+    fn problem(&self, key: &ServiceKey) -> Option<&str> {
+        Some(&self.provider.service(key).ready()?.problem()?.reason)
+    }
+
+    fn restart(&mut self, pools: &[(&str, &str)]) {
+        self.provider.restart(pools);
+        self.settle();
+        for name in self.nodes.clone().keys() {
+            self.edit_node(name, |_| {});
+            self.settle();
+        }
+        self.provider.ipam.apply(Event::NodesSynced);
+    }
+}
+
+fn on_port(name: &str, number: u16) -> Service {
+    Service { ports: vec![port(number)], ..service("shop", name) }
+}
+
+#[test]
+fn status_has_one_address_of_each_selected_node_for_each_family() {
+    let pool = "{addresses: nodes, kube-proxy-mode: none, nodes: edge=yes}";
+    let mut fixture = Fixture::new(&[("pool-hosts", pool)]);
+    fixture.edit_node("n2", |node| node.addresses.insert(0, "203.0.113.2".parse().unwrap()));
+    let web = fixture.serve(on_port("web", 80));
+    assert_eq!(fixture.status(&web), "10.9.0.1,203.0.113.2");
+    assert_eq!(fixture.provider.service(&web).ready(), Some(&Ready::OnNodes));
+    assert_eq!(fixture.provider.addresses(&web), "", "no announcer may take these for VIPs");
+    let both = fixture.serve(dual_stack(on_port("both", 443)));
+    assert_eq!(fixture.status(&both), "10.9.0.1,203.0.113.2,fd09::1,fd09::2");
+    assert_eq!(fixture.status_writes, 2);
+}
+
+#[test]
+fn status_follows_ready_nodes_but_stays_if_none_is_ready() {
+    let mut fixture = Fixture::new(&[POOL]);
+    let web = fixture.serve(on_port("web", 80));
+    fixture.edit_node("n1", |node| node.is_ready = false);
+    assert_eq!(fixture.status(&web), "10.9.0.2,10.9.0.3");
+    fixture.edit_node("n2", |node| node.is_ready = false);
+    fixture.edit_node("n3", |node| node.is_ready = false);
+    assert_eq!(fixture.status(&web), "10.9.0.2,10.9.0.3");
+    fixture.edit_node("n1", |node| node.is_ready = true);
+    assert_eq!(fixture.status(&web), "10.9.0.1");
+}
+
+#[test]
+fn policy_local_lists_only_nodes_with_a_ready_pod() {
+    let mut fixture = Fixture::new(&[POOL]);
+    let web = fixture.serve(Service { traffic_policy: TrafficPolicy::Local, ..on_port("web", 80) });
+    assert_eq!(fixture.provider.ipam.services_that_follow_pods(), [web.clone()].into());
+    fixture.set_pods(&web, &["n2"]);
+    assert_eq!(fixture.status(&web), "10.9.0.2");
+    fixture.set_pods(&web, &[]);
+    assert_eq!((fixture.status(&web).as_str(), fixture.problem(&web)), ("", Some("NoEndpoints")));
+    let other = fixture.provider.store(on_port("other", 80));
+    assert_eq!(reason(&fixture.settle(), &other), Some(RefusalReason::StaticConflict));
+}
+
+#[test]
+fn new_nodes_displace_none_from_a_full_list() {
+    let mut fixture = Fixture::new(&[POOL]);
+    (30..60).for_each(|number| fixture.add_node(number));
+    let web = fixture.serve(on_port("web", 80));
+    let listed = fixture.status(&web);
+    assert_eq!(listed.split(',').count(), MAX_LISTED_NODES);
+    fixture.add_node(10);
+    assert_eq!(fixture.status(&web), listed);
+}
+
+#[test]
+fn port_has_to_be_allowed_and_free() {
+    let mut fixture = Fixture::new(&[POOL]);
+    let web = fixture.serve(on_port("web", 80));
+    for (number, expected) in [
+        (22, "port 22/TCP is for SSH"),
+        (8080, "does not allow port 8080/TCP, only 80, 443"),
+        (80, "port 80/TCP of the nodes is used by Service shop/web"),
+    ] {
+        let key = fixture.provider.store(on_port(&format!("on-{number}"), number));
+        let refusal = fixture.settle().refusals[&key].to_string();
+        assert!(refusal.contains(expected), "{refusal}");
+        assert_eq!(fixture.status(&key), "");
+    }
+    let waiting = ServiceKey::new("shop", "on-80");
+    fixture.restart(&[POOL]);
+    assert_eq!(fixture.status(&waiting), "", "its name sorts before that of the holder");
+    fixture.provider.edit(&web, |web| web.kind = ServiceType::Other);
+    assert_eq!(fixture.status(&web), "");
+    assert_eq!(fixture.status(&waiting), "10.9.0.1,10.9.0.2,10.9.0.3");
+}
+
+/// kube-proxy would take the connections to that port of every node.
+#[test]
+fn edit_to_a_forbidden_port_empties_the_status_also_while_the_pool_is_invalid() {
+    for pool in [POOL.1, "{addresses: nodes, kube-proxy-mode: nftablse}"] {
+        let mut fixture = Fixture::new(&[POOL]);
+        let web = fixture.serve(on_port("web", 80));
+        fixture.provider.ipam.apply(pools_seen(&[(POOL.0, pool)]));
+        fixture.settle();
+        fixture.provider.edit(&web, |web| web.ports.push(port(22)));
+        assert_eq!(fixture.status(&web), "");
+        assert!(fixture.problem(&web).is_some());
+    }
+}
+
+#[test]
+fn restart_and_typing_errors_leave_the_status_alone() {
+    let mut fixture = Fixture::new(&[POOL]);
+    let web = fixture.serve(on_port("web", 80));
+    let listed = fixture.status(&web);
+    let range = ("range-global", "10.0.0.1-10.0.0.9");
+    for pools in [&[POOL, range][..], &[(POOL.0, "addresses: nodes"), range], &[range], &[]] {
+        fixture.restart(pools);
+        assert_eq!(fixture.status(&web), listed, "{pools:?}");
+        assert_eq!(fixture.provider.addresses(&web), "");
+    }
+    assert_eq!(fixture.status_writes, 1);
+}
+
+#[test]
+fn pool_without_a_node_says_so() {
+    let pool = "{addresses: nodes, kube-proxy-mode: none, nodes: edge=ys}";
+    let mut fixture = Fixture::new(&[("pool-hosts", pool)]);
+    let web = fixture.serve(on_port("web", 80));
+    assert_eq!((fixture.status(&web).as_str(), fixture.problem(&web)), ("", Some("NoNodes")));
+}
