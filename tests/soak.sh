@@ -26,6 +26,8 @@ PARTS=(
   'kubeadm        a cluster that kubeadm makes through raft peers'
   'kine           the control-plane address on API servers with kine and MariaDB, as in k3s with MySQL'
   'upgrade        nodes beside those of 0.3.0 and 0.2.0; a cluster is rolled from 0.3.0, 0.2.0 and 0.1.0, and back'
+  'original       the way back to the original kube-vip and its cloud provider, and forth again'
+  'gateways       the Services of gateways, and Traefik with a real Gateway'
   'metallb        the migration guide, from the controller and the speakers of MetalLB'
   'e2e            the end-to-end specs of Kubernetes for load balancers, with IPv4 and with IPv6'
   'e2e-dsr        the same with svc_dsr=true, with IPv4 and kube-proxy in the modes nftables and iptables'
@@ -159,7 +161,10 @@ run() {
       build tools
       on_cluster target/release/soak "$1"
       ;;
-    control-plane) BED_CONTROL_PLANES=3 cluster_tests control_plane ;;
+    control-plane)
+      tools/program.sh traefik >/dev/null
+      BED_CONTROL_PLANES=3 cluster_tests control_plane
+      ;;
     kubeadm) BED_CONTROL_PLANES=3 BED_PEERS=1 cluster_tests kubeadm_guide ;;
     kine)
       "$BED" build
@@ -168,6 +173,16 @@ run() {
       run_tests netns --nocapture platforms::kine::
       ;;
     upgrade) upgrade_from_older_releases ;;
+    original)
+      tools/program.sh kube-vip >/dev/null # the test cluster has no route to the outside
+      tools/program.sh kube-vip-cloud-provider >/dev/null
+      cluster_tests disruptive::back_to_original
+      ;;
+    gateways)
+      tools/program.sh traefik >/dev/null
+      tools/program.sh gateway-api >/dev/null
+      cluster_tests disruptive::gateways
+      ;;
     metallb)
       tools/program.sh speaker >/dev/null # the test cluster has no route to the outside
       tools/program.sh metallb-controller >/dev/null
@@ -195,7 +210,7 @@ run() {
     networks)
       "$BED" build
       build images
-      ALSO=(services::egress disruptive::lost_nodes)
+      ALSO=(services::egress disruptive::lost_nodes disruptive::node_addresses)
       network_scenario BED_PROXY=iptables
       ALSO=(services::egress disruptive::lost_nodes::controller)
       network_scenario BED_PROXY=iptables BED_NETWORK=flannel

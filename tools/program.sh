@@ -56,6 +56,14 @@ kine_from_go() (
   CGO_ENABLED=0 go build -C source -buildvcs=false -trimpath '-gcflags=all=-N -l -dwarf=false' -ldflags '-s -w' -o "../$NAME"
 )
 
+# A folder with the CRDs of the standard channel, instead of a program.
+gateway_api_from_go() (
+  type -P go >/dev/null || die "$NAME needs Go"
+  cd "$NEW"
+  module=$(go mod download -json "sigs.k8s.io/gateway-api@v$RELEASE" | sed -n 's/.*"Dir": "\(.*\)",/\1/p')
+  cp -r --no-preserve=mode "${module:?cannot download the module}/config/crd/standard" "$NAME"
+)
+
 # These have little to do, so they are not optimised.
 from_cargo() {
   require_compiling_allowed
@@ -88,7 +96,9 @@ fetch() {
     flannel) flannel_from_go ;;
     cilium) cilium_from_go ;;
     kine) kine_from_go ;;
+    gateway-api) gateway_api_from_go ;;
     kube-vip) from_go github.com/kube-vip/kube-vip ;;
+    kube-vip-cloud-provider) from_go github.com/kube-vip/kube-vip-cloud-provider '-gcflags=all=-N -l -dwarf=false' ;;
     speaker) from_go go.universe.tf/metallb/speaker ;;
     metallb-controller) from_go go.universe.tf/metallb/controller ;;
   esac
@@ -113,7 +123,9 @@ case $NAME in
   flannel) RELEASE=0.28.11 ;;
   cilium) RELEASE=1.20.5 ;;
   kine) RELEASE=0.17.6 ;;
+  gateway-api) RELEASE=1.5.1 ;;
   kube-vip) RELEASE=1.2.2 ;; # the original
+  kube-vip-cloud-provider) RELEASE=0.0.12 ;; # the original
   speaker | metallb-controller) RELEASE=0.16.1 ;; # of MetalLB
   *) die "there is no program \"$NAME\"" ;;
 esac

@@ -6,6 +6,8 @@ mod documentation;
 mod dynamic_dns;
 mod faults;
 mod generated_manifests;
+mod ingress;
 mod load_balancer;
 mod node_membership;
 mod pod_and_daemonset;
+mod static_pod_files;

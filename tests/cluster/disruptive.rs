@@ -3,6 +3,7 @@
 //! Runs inside the test cluster, one test after the other.
 
 mod api_server_outage;
+mod back_to_original;
 mod bgp_mode;
 mod cloud_provider_failover;
 mod deleted_pools;
@@ -10,7 +11,9 @@ mod documentation;
 mod examples;
 mod failover;
 mod first_day;
+mod gateways;
 mod lost_nodes;
+mod node_addresses;
 mod planned_moves;
 mod plugin;
 mod racks_and_dmz;

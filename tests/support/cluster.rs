@@ -2,6 +2,7 @@
 
 pub mod events;
 pub mod faults;
+pub mod host_program;
 pub mod install;
 pub mod nodes;
 pub mod pools;

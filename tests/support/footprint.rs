@@ -64,6 +64,12 @@ impl PodProcess {
         Self { node: String::new(), pid }
     }
 
+    /// The root of the file system as it sees it.
+    #[must_use]
+    pub fn root(&self) -> std::path::PathBuf {
+        format!("/proc/{}/root", self.pid).into()
+    }
+
     /// Its memory now.
     ///
     /// # Errors

@@ -50,5 +50,6 @@ pub mod segment;
 pub mod service_timeline;
 pub mod speaker;
 pub mod stats;
+pub mod traefik;
 pub mod wait;
 pub mod waited;

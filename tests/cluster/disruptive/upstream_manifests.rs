@@ -18,7 +18,7 @@ async fn image(workload: &str) -> Result<String> {
 }
 
 /// What `kube-vip manifest daemonset --services --inCluster --arp --leaderElection` of kube-vip 1.2 says.
-fn announcer(image: &str) -> Value {
+pub(super) fn announcer(image: &str) -> Value {
     let mut variables = vec![json!({
         "name": "vip_nodename", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}
     })];
@@ -61,7 +61,7 @@ fn announcer(image: &str) -> Value {
 }
 
 /// The Deployment of kube-vip-cloud-provider 0.0.12; its image is to be there, because nothing can be pulled here.
-fn cloud_provider(image: &str) -> Value {
+pub(super) fn cloud_provider(image: &str) -> Value {
     let labels = json!({"app": "kube-vip", "component": "kube-vip-cloud-provider"});
     json!({
         "apiVersion": "apps/v1", "kind": "Deployment",
@@ -124,7 +124,7 @@ fn account(name: &str, role: &str, binding: &str, rules: &Value) -> [Value; 3] {
 }
 
 /// The reference's objects in the place of ours; ours are back when this is dropped.
-struct Moved {
+pub(super) struct Moved {
     reference: ScratchFile,
 }
 
@@ -143,6 +143,11 @@ impl Moved {
     async fn over() -> Result<Self> {
         let announcer_image = image(&format!("daemonset/{ANNOUNCER}")).await?;
         let provider_image = image(&format!("statefulset/{CLOUD_PROVIDER}")).await?;
+        Self::to([announcer(&announcer_image), cloud_provider(&provider_image)]).await
+    }
+
+    /// Replaces our objects by the reference's roles and these two workloads.
+    pub(super) async fn to(workloads: [Value; 2]) -> Result<Self> {
         let mut items = Vec::new();
         let (role, binding) = ("system:kube-vip-role", "system:kube-vip-binding");
         items.extend(account("kube-vip", role, binding, &announcer_rules()));
@@ -151,7 +156,7 @@ impl Moved {
             (format!("system:{controller}-role"), format!("system:{controller}-binding"));
         items.extend(account(controller, &role, &binding, &cloud_provider_rules()));
         // After their roles: a pod that starts before them would be refused.
-        items.extend([announcer(&announcer_image), cloud_provider(&provider_image)]);
+        items.extend(workloads);
         let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
         let moved = Self { reference: ScratchFile::with(&list.to_string())? };
         let workloads = [format!("daemonset/{ANNOUNCER}"), format!("statefulset/{CLOUD_PROVIDER}")];

@@ -112,7 +112,7 @@ impl Config {
         expand(self.global).contains(&address).then_some(GLOBAL_KEY)
     }
 
-    /// The same, but only a pool that says where or how it is announced.
+    /// The same, but only a pool with announcement fields.
     pub(super) fn announcing_pool_of(&self, address: IpAddr) -> Option<&str> {
         let name = self.pool_of(address)?;
         self.pools.get(name)?.says_where_or_how().then_some(name)

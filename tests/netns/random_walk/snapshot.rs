@@ -232,7 +232,7 @@ impl Snapshot {
         config.pool_of(address)
     }
 
-    /// The same, but only a pool that says where or how it is announced.
+    /// The same, but only a pool with announcement fields.
     pub(super) fn announcing_pool(&self, address: IpAddr) -> Option<&str> {
         let name = self.deciding_pool(address)?;
         self.objects.config.pools.get(name)?.says_where_or_how().then_some(name)
