@@ -473,7 +473,7 @@ fn build_config(
     let has_common_lease = leases.shared_legacy.is_some();
     let mut daemon_config = DaemonConfig {
         planner: Config {
-            other_control_plane_lease: leases.other_control_plane,
+            named_control_plane_lease: leases.named_control_plane,
             arp: modes.arp,
             unsupported_mode: modes.unsupported,
             routed_by_cloud: modes.cloud,

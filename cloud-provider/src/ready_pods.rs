@@ -1,6 +1,6 @@
 //! Finds the nodes with ready pods of the few Services whose status lists only those nodes.
 
-use ipam::node_addresses::ReadyPods;
+use ipam::node_state::ReadyPods;
 use ipam::state::Event;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::runtime::watcher;

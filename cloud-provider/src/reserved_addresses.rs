@@ -7,7 +7,7 @@
 
 use futures::future::join_all;
 use ipam::free_addresses::Reserver;
-use ipam::node_addresses::NodeInfo;
+use ipam::node_state::NodeInfo;
 use ipam::state::Event;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -25,7 +25,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use types::address::Vip;
-use types::kubernetes::{NodeHealth, ObjectKey};
+use types::kubernetes::{NodeHealth, ObjectKey, ServicePort};
 use types::log_once::LogOnce;
 
 /// Capacity of the queue of observations; the watches block while it is full.
@@ -94,23 +94,30 @@ fn node_info(object: NodeObject) -> (String, NodeInfo) {
 
 async fn watch_api_servers(client: Client, observations_tx: mpsc::Sender<Observation>) {
     let source = Source::ApiServers;
-    let to_observation = |update| {
-        Some(match update {
-            WatchUpdate::Applied((reserver, addresses)) => {
-                Observation::Addresses(source, reserver, addresses)
-            }
-            WatchUpdate::Deleted(key) => {
-                let reserver = Reserver::ApiServers(key.name.to_string());
-                Observation::Addresses(source, reserver, BTreeSet::new())
-            }
-            WatchUpdate::Synced => Observation::Listed(source),
-            WatchUpdate::Forbidden => Observation::Forbidden(source),
-        })
+    let to_observations = |update: WatchUpdate<((Reserver, _), _)>| match update {
+        WatchUpdate::Applied(((reserver, addresses), ports)) => vec![
+            Observation::Ports(source, reserver.clone(), ports),
+            Observation::Addresses(source, reserver, addresses),
+        ],
+        WatchUpdate::Deleted(key) => {
+            let reserver = Reserver::ApiServers(key.name.to_string());
+            vec![Observation::Addresses(source, reserver, BTreeSet::new())]
+        }
+        WatchUpdate::Synced => vec![Observation::Listed(source)],
+        WatchUpdate::Forbidden => vec![Observation::Forbidden(source)],
+    };
+    let extract = |object: EndpointSlice| {
+        let servers = convert::api_server_addresses(&object)?;
+        let ports = servers.iter().map(|server| ServicePort::tcp(server.port())).collect();
+        Some((api_server_addresses(object)?, ports))
     };
     let api = Api::namespaced(client, "default");
     let selected = watcher::Config::default().labels(API_SERVERS_SELECTOR);
-    watch_objects(api, selected, api_server_addresses, to_observation, observations_tx).await;
+    watch_objects(api, selected, extract, to_observations, observations_tx).await;
 }
+
+/// The addresses and the ports on a Lease of the control plane.
+type LeaseRecord = (BTreeSet<Vip>, BTreeSet<ServicePort>);
 
 /// Watches each of `leases`, and reports them as one source.
 async fn watch_control_plane_vips(
@@ -123,7 +130,12 @@ async fn watch_control_plane_vips(
     for (index, key) in leases.iter().enumerate() {
         let api: Api<Lease> = Api::namespaced(client.clone(), &key.namespace);
         let selected = watcher::Config::default().fields(&format!("metadata.name={}", key.name));
-        let extract = |object: Lease| Some(reserved_addresses::control_plane_vips(&object));
+        let extract = |object: Lease| {
+            Some((
+                reserved_addresses::control_plane_vips(&object),
+                reserved_addresses::control_plane_ports(&object),
+            ))
+        };
         let to_event = move |update| Some((index, update));
         watches.push(watch_objects(api, selected, extract, to_event, updates_tx.clone()));
     }
@@ -133,7 +145,7 @@ async fn watch_control_plane_vips(
 /// Joins the updates of `count` Leases, each with its index. They count as listed when the last one is, or may not be read.
 async fn merge_leases(
     count: usize,
-    mut updates_rx: mpsc::Receiver<(usize, WatchUpdate<BTreeSet<Vip>>)>,
+    mut updates_rx: mpsc::Receiver<(usize, WatchUpdate<LeaseRecord>)>,
     observations_tx: mpsc::Sender<Observation>,
 ) {
     let source = Source::ControlPlaneVip;
@@ -150,10 +162,14 @@ async fn merge_leases(
             }
             update => {
                 match update {
-                    WatchUpdate::Applied(addresses) => by_lease.insert(index, addresses),
+                    WatchUpdate::Applied(record) => by_lease.insert(index, record),
                     _ => by_lease.remove(&index),
                 };
-                let all = by_lease.values().flatten().copied().collect();
+                let ports = by_lease.values().flat_map(|(_, ports)| ports).copied().collect();
+                let ports = Observation::Ports(source, Reserver::ControlPlaneVip, ports);
+                // If the receiver is gone, the next send ends the loop.
+                let _ = observations_tx.send(ports).await;
+                let all = by_lease.values().flat_map(|(vips, _)| vips).copied().collect();
                 Observation::Addresses(source, Reserver::ControlPlaneVip, all)
             }
         };
@@ -319,6 +335,8 @@ impl fmt::Display for Source {
 pub(crate) enum Observation {
     /// All addresses that this owner has now.
     Addresses(Source, Reserver, BTreeSet<Vip>),
+    /// The ports that it uses on the control planes.
+    Ports(Source, Reserver, BTreeSet<ServicePort>),
     /// All objects of the source have been listed.
     Listed(Source),
     /// RBAC does not allow reading the source.
@@ -332,7 +350,10 @@ pub(crate) enum Observation {
 impl Observation {
     const fn source(&self) -> Source {
         match self {
-            Self::Addresses(source, ..) | Self::Listed(source) | Self::Forbidden(source) => *source,
+            Self::Addresses(source, ..)
+            | Self::Ports(source, ..)
+            | Self::Listed(source)
+            | Self::Forbidden(source) => *source,
             Self::Node(..) | Self::NodesListed => Source::Nodes,
         }
     }
@@ -341,6 +362,7 @@ impl Observation {
 /// The reserved addresses of all sources.
 struct ReservedAddresses {
     by_owner: BTreeMap<Reserver, BTreeSet<Vip>>,
+    ports_by_owner: BTreeMap<Reserver, BTreeSet<ServicePort>>,
     pending_sources: BTreeSet<Source>,
     forbidden: BTreeSet<Source>,
 }
@@ -349,6 +371,7 @@ impl ReservedAddresses {
     fn new() -> Self {
         Self {
             by_owner: BTreeMap::new(),
+            ports_by_owner: BTreeMap::new(),
             pending_sources: Source::ALL.into(),
             forbidden: BTreeSet::new(),
         }
@@ -360,6 +383,13 @@ impl ReservedAddresses {
         match observation {
             Observation::Addresses(_, reserver, addresses) => {
                 self.set_addresses(reserver, addresses)
+            }
+            // An API server that restarts is not listed for a while, and needs its port afterwards.
+            Observation::Ports(_, _, ports) if ports.is_empty() => None,
+            Observation::Ports(_, reserver, ports) => {
+                let before = self.ports_by_owner.insert(reserver.clone(), ports.clone());
+                (before.as_ref() != Some(&ports))
+                    .then_some(Event::ControlPlanePortsChanged(reserver, ports))
             }
             Observation::Node(name, node) => Some(Event::NodeChanged(name, node)),
             Observation::NodesListed => Some(Event::NodesSynced),

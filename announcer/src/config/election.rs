@@ -113,7 +113,7 @@ pub(super) struct LeaseNames {
     /// Set if the settings give both the same name.
     pub(super) shared_legacy: Option<ObjectKey>,
     /// That of the control plane, if it is set although another process announces that.
-    pub(super) other_control_plane: Option<ObjectKey>,
+    pub(super) named_control_plane: Option<ObjectKey>,
 }
 
 impl LeaseNames {
@@ -125,19 +125,21 @@ impl LeaseNames {
     ) -> Self {
         let mut services = options.get(&SERVICES_LEASE_NAME).in_namespace(namespace.name());
         let own = control_plane.map(|config| config.lease.clone());
-        let shared_legacy = own.clone().filter(|lease| has_services && *lease == services);
+        // Only with the setting that needs it: in other manifests the name may be a leftover.
+        let is_read = own.is_none() && options.text(&CONTROL_PLANE_NAMESPACES).is_some();
+        let other = is_read.then(|| options.get(&LEASE_NAME).in_namespace(namespace.name()));
+        let of_control_plane = own.clone().or_else(|| other.clone());
+        let shared_legacy = of_control_plane.filter(|lease| has_services && *lease == services);
         // Services still have an election of their own, so that they cannot move the control-plane address.
         if shared_legacy.is_some() {
             services.name = format!("{}.services", services.name).into();
         }
-        // Only with the setting that needs it: in other manifests the name may be a leftover.
-        let is_read = own.is_none() && options.text(&CONTROL_PLANE_NAMESPACES).is_some();
-        let named = options.configured(&LEASE_NAME).filter(|_| is_read);
+        let is_named = options.text(&LEASE_NAME).is_some();
         Self {
             election: own.filter(|_| !has_services).unwrap_or_else(|| services.clone()),
             services,
             shared_legacy,
-            other_control_plane: named.map(|name| name.in_namespace(namespace.name())),
+            named_control_plane: other.filter(|_| is_named),
         }
     }
 }

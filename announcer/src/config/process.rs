@@ -38,7 +38,7 @@ define_settings! {
         }
         LOG_AS_JSON: bool {
             flag: "logFormat", variable: "vip_logformat",
-            default_description: "text", since: "0.5.0", parser: parse_log_format,
+            default_description: "text, or json if LOG_FORMAT says so", since: "0.5.0", parser: parse_log_format,
             value_name: "FORMAT",
             help: "Format of the log: text or json.",
         }

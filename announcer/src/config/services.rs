@@ -61,7 +61,7 @@ define_settings! {
         }
         CONTROL_PLANE_NAMESPACES: BTreeSet<String> {
             flag: "controlPlaneServiceNamespaces", variable: "svc_control_plane_namespaces",
-            default_description: "none; all if svc_leasename equals vip_leasename, except with tenant_isolation",
+            default_description: "none; with cp_enable all if svc_leasename equals vip_leasename, except with tenant_isolation",
             since: "0.5.0", parser: |text| parse_list(text, parse_namespace),
             value_name: "NAMESPACES",
             help: "Namespaces, comma-separated, whose Services may ask for the control-plane address.",

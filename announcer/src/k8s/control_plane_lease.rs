@@ -7,14 +7,13 @@ use announcer_core::planner::groups::CONTROL_PLANE_LEASE;
 use announcer_core::planner::state::Event;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, Client};
-use shared::convert::reserved_addresses::control_plane_vips;
+use shared::convert::reserved_addresses::{control_plane_ports, control_plane_vips};
 use shared::kube_client::{REQUEST_TIMEOUT, explain};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 use types::address::Vip;
-use types::annotations::CONTROL_PLANE_PORTS;
-use types::kubernetes::{NodeName, ObjectKey, parse_port_list};
+use types::kubernetes::{NodeName, ObjectKey};
 
 /// Shortest time between two reads.
 pub(super) const READ_INTERVAL: Duration = Duration::from_secs(5);
@@ -39,7 +38,7 @@ impl ControlPlaneLease {
             needs_addresses: own.is_none(),
             needs_record: config.control_plane_sharing.is_some(),
             key: own
-                .or_else(|| config.other_control_plane_lease.clone())
+                .or_else(|| config.named_control_plane_lease.clone())
                 .unwrap_or_else(by_default),
         };
         (lease.needs_addresses || lease.needs_record).then_some(lease)
@@ -72,6 +71,7 @@ impl ControlPlaneLease {
         mut is_needed_rx: watch::Receiver<bool>,
         events_tx: mpsc::Sender<Event>,
     ) {
+        let mut has_warned = false;
         while is_needed_rx.wait_for(|is_needed| *is_needed).await.is_ok() {
             let events = self.read(&client).await.unwrap_or_else(|error| {
                 tracing::debug!(
@@ -80,6 +80,14 @@ impl ControlPlaneLease {
                 );
                 Vec::new()
             });
+            if !has_warned && events.iter().any(lacks_addresses) {
+                has_warned = true;
+                tracing::warn!(
+                    lease = %self.key,
+                    "this Lease has no control-plane address, so a Service that asks for it is treated like any other: \
+                     set vip_leasename to the name that kube-vip on the control planes uses"
+                );
+            }
             for event in events {
                 // The receiver is dropped at shutdown.
                 let _ = events_tx.send(event).await;
@@ -89,11 +97,18 @@ impl ControlPlaneLease {
     }
 }
 
+fn lacks_addresses(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::Cluster(ClusterEvent::Reserved(ReservedAddressEvent::ControlPlaneLeaseRead(addresses)))
+            if addresses.is_empty()
+    )
+}
+
 fn record(lease: &Lease) -> ControlPlaneRecord {
     let holder = lease.spec.as_ref().and_then(|spec| spec.holder_identity.clone());
-    let ports = lease.metadata.annotations.as_ref().and_then(|all| all.get(CONTROL_PLANE_PORTS));
     ControlPlaneRecord {
         owner: holder.filter(|holder| !holder.is_empty()).map(NodeName),
-        ports: ports.into_iter().flat_map(|list| parse_port_list(list)).collect(),
+        ports: control_plane_ports(lease),
     }
 }

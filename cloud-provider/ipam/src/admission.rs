@@ -2,13 +2,12 @@
 
 use crate::allocate::{AddressField, parse_requested_addresses, wanted_families};
 use crate::control_plane_address::is_given_by_nodes;
-use crate::external_ips::is_only_external;
 use crate::pool_choice::{
     candidate_pools, invalid_pool_refusal, pool_of, possible_fault, requested_pool,
 };
 use crate::refusal::{Refusal, RefusalReason};
 use crate::request::metallb_ips;
-use crate::state::{IpamState, ServiceRecord, requested_vips};
+use crate::state::{IpamState, ServiceRecord, annotated_vips, requested_vips};
 use types::address::{AddressRequest, Vip};
 use types::allocation::MetalLbAnnotation;
 use types::kubernetes::Service;
@@ -186,4 +185,13 @@ pub(crate) fn fault_that_may_hide<'a>(
         return possible_fault(pools, service);
     }
     pools.for_namespace(&service.key.namespace)?.as_ref().err()
+}
+
+/// Returns whether the Service holds `vip` of `spec.externalIPs` only so that it is not chosen for another one.
+pub(crate) fn is_only_external(record: &ServiceRecord, vip: Vip) -> bool {
+    let service = &record.service;
+    service.options.external_ips.contains(&vip)
+        && !record.owned.contains(&vip)
+        && !service.has_in_status(vip)
+        && !annotated_vips(service).contains(&vip)
 }

@@ -5,8 +5,6 @@
 //! Versions up to 0.4.0 neither write nor update it, and an upgrade does not add it. For their
 //! Services, `metadata.managedFields` show whether the addresses are as a provider wrote them.
 
-use crate::allocate::Allocation;
-use crate::external_ips::external_ips_hash;
 use crate::request::{allocated_from, metallb_ips};
 use crate::sharing_keys::sharing_key;
 use types::address::{AddressRequest, Family, Vip, format_address_list, parse_address_list};
@@ -36,6 +34,17 @@ pub(crate) struct AllocationRecord {
     pub(crate) labels: Option<u32>,
 }
 
+/// Returns the value by which an edit of `spec.externalIPs` is recognised; 0 if it is empty.
+pub(crate) fn external_ips_hash(service: &Service) -> u32 {
+    let mut listed = service.options.external_ips.to_vec();
+    if listed.is_empty() {
+        return 0;
+    }
+    listed.sort_unstable();
+    let requests: Vec<_> = listed.into_iter().map(AddressRequest::Vip).collect();
+    short_hash(&format_address_list(&requests)).max(1)
+}
+
 impl AllocationRecord {
     /// Returns the record for `addresses` that the user has chosen.
     pub(crate) fn for_request(service: &Service, addresses: &[AddressRequest]) -> Self {
@@ -48,10 +57,13 @@ impl AllocationRecord {
         }
     }
 
-    /// Returns the record for `allocation`.
-    pub(crate) fn for_allocation(service: &Service, allocation: &Allocation) -> Self {
-        let addresses = &allocation.addresses;
-        if allocation.pool.is_some() {
+    /// Returns the record for `addresses` that the provider has decided on.
+    pub(crate) fn for_allocation(
+        service: &Service,
+        addresses: &[AddressRequest],
+        is_from_pool: bool,
+    ) -> Self {
+        if is_from_pool {
             return Self::for_pool(service, addresses);
         }
         // The annotation of MetalLB takes precedence, also where it has the same addresses.

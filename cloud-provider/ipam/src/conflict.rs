@@ -1,7 +1,7 @@
 //! Conflicts: decides which Service is refused when two request the same address, protocol and port.
 
+use crate::admission::is_only_external;
 use crate::control_plane_address::is_given_by_nodes;
-use crate::external_ips::is_only_external;
 use crate::free_addresses::Reserver;
 use crate::refusal::{Refusal, RefusalReason};
 use crate::sorted_vec_set::SortedVecSet;

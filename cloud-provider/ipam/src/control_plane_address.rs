@@ -26,10 +26,11 @@ impl IpamState {
     /// Returns whether the Service `key` is refused, and a node may be about to change that.
     pub(crate) fn awaits_control_plane_address(&self, key: &ServiceKey) -> bool {
         let Some(record) = self.records.get(key) else { return false };
-        if !self.plan.refusals.contains_key(key) {
-            return false;
-        }
-        let requested = record.service.requested_addresses().unwrap_or_default();
+        self.plan.refusals.contains_key(key) && self.requests_control_plane_address(&record.service)
+    }
+
+    pub(crate) fn requests_control_plane_address(&self, service: &Service) -> bool {
+        let requested = service.requested_addresses().unwrap_or_default();
         requested_vips(&requested).any(|vip| self.is_control_plane_address(vip))
     }
 }

@@ -5,10 +5,10 @@
 //! versions in the watch. A field that an applied manifest has is not changed.
 
 use crate::allocate::{AddressField, Allocation, allocate, parse_requested_addresses};
+use crate::allocation_record::external_ips_hash;
 use crate::allocation_record::{
     AllocationRecord, has_edited_annotation, missing_family, spec_agrees,
 };
-use crate::external_ips::external_ips_hash;
 use crate::fencing::has_no_late_writes;
 use crate::reconcile::ServiceDecision;
 use crate::refusal::{Refusal, RefusalWithShortage};

@@ -5,37 +5,17 @@
 //! pool that admits the Service, and only when an address is chosen or the field is edited.
 
 use crate::admission::fault_that_may_hide;
-use crate::allocation_record::{AllocationRecord, short_hash};
+use crate::allocation_record::{AllocationRecord, external_ips_hash};
 use crate::pool_choice::{invalid_pool_refusal, requested_pool};
 use crate::refusal::{Refusal, RefusalReason};
-use crate::state::{IpamState, ServiceRecord, annotated_vips};
-use types::address::{AddressRequest, Vip, format_address_list};
+use crate::state::{IpamState, ServiceRecord};
+use types::address::{AddressRequest, format_address_list};
 use types::annotations::LOADBALANCER_IPS;
 use types::kubernetes::Service;
 use types::limits::{MAX_ADDRESS_PORTS, MAX_ADDRESSES, check_limit};
 use types::pools::Pools;
 
 const FIELD: &str = "spec.externalIPs";
-
-/// Returns the value by which an edit of the field is recognised; 0 if it is empty.
-pub(crate) fn external_ips_hash(service: &Service) -> u32 {
-    let mut listed = service.options.external_ips.to_vec();
-    if listed.is_empty() {
-        return 0;
-    }
-    listed.sort_unstable();
-    let requests: Vec<_> = listed.into_iter().map(AddressRequest::Vip).collect();
-    short_hash(&format_address_list(&requests)).max(1)
-}
-
-/// Returns whether the Service holds `vip` only so that it is not chosen for another one.
-pub(crate) fn is_only_external(record: &ServiceRecord, vip: Vip) -> bool {
-    let service = &record.service;
-    service.options.external_ips.contains(&vip)
-        && !record.owned.contains(&vip)
-        && !service.has_in_status(vip)
-        && !annotated_vips(service).contains(&vip)
-}
 
 /// Returns whether the field was edited since the provider has chosen the addresses. Services of 0.4.0
 /// have no record of it, so the upgrade moves none.

@@ -41,7 +41,11 @@ impl IpamState {
             let write = ServiceWrite::remove_addresses(service);
             return Ok(Some(ServiceDecision::Write(write, Vec::new())));
         }
-        let chosen = AllocationRecord::for_allocation(service, &allocation);
+        let chosen = AllocationRecord::for_allocation(
+            service,
+            &allocation.addresses,
+            allocation.pool.is_some(),
+        );
         let Allocation { addresses, pool } = allocation;
         if has_no_late_writes(service) {
             // The fence annotation tells the next leader that a write may be in flight.

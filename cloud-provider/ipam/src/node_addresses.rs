@@ -1,11 +1,11 @@
 //! The status of a Service in a pool with `addresses: nodes`: which nodes it lists.
 
+use crate::free_addresses::Reserver;
+use crate::node_state::{NodeInfo, ReadyPods};
 use crate::state::IpamState;
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use types::address::{Family, Vip};
 use types::kubernetes::{FamilyPolicy, Ingress, Service, ServiceKey, ServiceType, TrafficPolicy};
-use types::labels::Labels;
 use types::limits::MAX_LISTED_NODES;
 use types::pools::{NAMED_POOL_PREFIX, NodePool};
 use types::ready::Ready;
@@ -15,31 +15,6 @@ use types::status_conditions::NodePoolRecord;
 pub(crate) const NO_ENDPOINTS: &str = "NoEndpoints";
 /// Reason of the condition if no node can be listed for another cause.
 pub(crate) const NO_NODES: &str = "NoNodes";
-
-/// The fields of a Node in use.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeInfo {
-    /// Its labels, for the selectors of pools.
-    pub labels: Labels,
-    /// Its kubelet reports it as ready, and it has a network. A cordon does not matter.
-    pub is_ready: bool,
-    /// Its `ExternalIP` addresses, followed by its `InternalIP` addresses.
-    pub addresses: Vec<Vip>,
-}
-
-/// The nodes with a ready pod of each Service; `None` if the role does not allow reading that.
-pub type ReadyPods = Option<BTreeMap<ServiceKey, BTreeSet<String>>>;
-
-/// What is known of nodes and pods.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct NodeView {
-    nodes: BTreeMap<String, NodeInfo>,
-    /// All Nodes were listed.
-    is_synced: bool,
-    /// For each Service that was looked at, the nodes with its ready pods.
-    ready_pods: BTreeMap<ServiceKey, BTreeSet<String>>,
-    are_pods_forbidden: bool,
-}
 
 /// The status that a Service should have.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,11 +76,7 @@ impl IpamState {
             // A load balancer of another class may have another provider.
             present.filter(|_| self.is_managed(service) || service.kind == ServiceType::Other)?;
             let is_decided = self.is_planning() && !self.to_reconcile.contains(&service.key);
-            return Some(if is_decided {
-                NodeStatus { record: None, ready: None }
-            } else {
-                unchanged()
-            });
+            return Some(if is_decided { self.status_without_nodes(service) } else { unchanged() });
         };
         let pool = self.pools.as_ref().and_then(|pools| pools.named(name)?.as_ref().ok());
         let Some(nodes) = pool.and_then(|pool| pool.node_pool.as_ref()) else {
@@ -115,15 +86,28 @@ impl IpamState {
             Ok(vips) if vips.is_empty() => (vips, Some(no_endpoints())),
             Ok(vips) => (vips, Some(Ready::OnNodes)),
             Err(Obstacle::NotKnownYet) => return Some(unchanged()),
-            Err(Obstacle::NoNode(ready)) => (Vec::new(), Some(ready)),
-            Err(Obstacle::PodsForbidden) => {
-                (present_vips(service).collect(), Some(pods_forbidden()))
-            }
+            Err(Obstacle::Problem(ready)) => (present_vips(service).collect(), Some(ready)),
         };
         let entry = |vip: Vip| Ingress { ip: vip.ip(), is_vip: true, ports: service.ports.clone() };
         let ingress = vips.into_iter().map(entry).collect();
         let record = NodePoolRecord { pool: name.clone(), ports: service.ports.clone(), ingress };
         Some(NodeStatus { record: Some(record), ready })
+    }
+
+    /// A refused Service keeps its pool and the ports that it had. Otherwise one wrong port would move
+    /// it to another pool for good.
+    fn status_without_nodes(&self, service: &Service) -> NodeStatus {
+        let (Some(kept), Some(refusal)) =
+            (self.kept_record(service), self.plan.refusals.get(&service.key))
+        else {
+            return NodeStatus { record: None, ready: None };
+        };
+        let ports =
+            kept.ports.iter().copied().filter(|port| service.ports.contains(port)).collect();
+        NodeStatus {
+            record: Some(NodePoolRecord { pool: kept.pool.clone(), ports, ingress: Vec::new() }),
+            ready: Some(Ready::from_provider(&refusal.reason.to_string(), &refusal.message)),
+        }
     }
 
     /// Returns the addresses for the status; none if no node has a pod that the Service needs.
@@ -139,7 +123,7 @@ impl IpamState {
         }
         let mut candidates = self.candidates(service, pool);
         if candidates.is_empty() {
-            return Err(Obstacle::NoNode(no_nodes(name)));
+            return Err(Obstacle::Problem(no_nodes(name)));
         }
         if candidates.iter().any(|node| node.is_ready) {
             candidates.retain(|node| node.is_ready);
@@ -150,7 +134,7 @@ impl IpamState {
         }
         if service.traffic_policy == TrafficPolicy::Local {
             let with_pods = match view.ready_pods.get(&service.key) {
-                _ if view.are_pods_forbidden => return Err(Obstacle::PodsForbidden),
+                _ if view.are_pods_forbidden => return Err(Obstacle::Problem(pods_forbidden())),
                 Some(nodes) => nodes,
                 None => return Err(Obstacle::NotKnownYet),
             };
@@ -180,10 +164,10 @@ impl IpamState {
         candidates
     }
 
-    /// Returns whether kube-vip moves `vip` between nodes.
+    /// Returns whether kube-vip moves `vip` between nodes. kubeadm's endpoint may be a node's own address.
     fn is_vip(&self, vip: Vip) -> bool {
         let mut holders = self.in_use.holders(vip).filter_map(|key| self.records.get(key));
-        self.is_control_plane_address(vip)
+        self.in_use.reservers(vip).any(|reserver| *reserver == Reserver::ControlPlaneVip)
             || holders.any(|it| it.owned.contains(&vip) && it.service.has_in_status(vip))
     }
 }
@@ -191,8 +175,8 @@ impl IpamState {
 /// Why the list does not follow from nodes and pods.
 enum Obstacle {
     NotKnownYet,
-    NoNode(Ready),
-    PodsForbidden,
+    /// A mistake in the pool or the role, which takes no address away.
+    Problem(Ready),
 }
 
 fn present_vips(service: &Service) -> impl Iterator<Item = Vip> {

@@ -4,49 +4,19 @@
 //! tenant can forge that, and `kubectl replace` does not remove it.
 
 use crate::allocate::Allocation;
+use crate::free_addresses::Reserver;
 use crate::pool_choice::invalid_pool_refusal;
 use crate::refusal::{Refusal, RefusalReason};
 use crate::request::pool_request;
 use crate::state::{IpamState, Isolation};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use types::annotations::POOL;
 use types::host_ports;
 use types::kubernetes::{Service, ServiceKey, ServicePort, ServiceType};
 use types::limits::{MAX_NODE_PORTS, check_limit};
 use types::pools::{NAMED_POOL_PREFIX, Pool, Pools};
+use types::status_conditions::NodePoolRecord;
 use types::text::short_list;
-
-/// The Services of such pools, and their ports.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct NodePorts {
-    /// The name of the pool that each Service should have.
-    pub(crate) members: BTreeMap<ServiceKey, String>,
-    /// The ports in the status of each Service, and those that are planned for it.
-    by_service: BTreeMap<ServiceKey, BTreeSet<ServicePort>>,
-    holders: BTreeMap<ServicePort, BTreeSet<ServiceKey>>,
-}
-
-impl NodePorts {
-    /// Replaces the ports of the Service `key`. Returns whether it has released one.
-    fn set(&mut self, key: &ServiceKey, ports: BTreeSet<ServicePort>) -> bool {
-        let before = self.by_service.remove(key).unwrap_or_default();
-        for port in before.difference(&ports) {
-            let holders = self.holders.entry(*port).or_default();
-            holders.remove(key);
-            if holders.is_empty() {
-                self.holders.remove(port);
-            }
-        }
-        for port in &ports {
-            self.holders.entry(*port).or_default().insert(key.clone());
-        }
-        let has_released = !before.is_subset(&ports);
-        if !ports.is_empty() {
-            self.by_service.insert(key.clone(), ports);
-        }
-        has_released
-    }
-}
 
 /// Returns the ports that the status of `service` gives it.
 fn recorded_ports(service: &Service) -> &[ServicePort] {
@@ -89,6 +59,26 @@ impl IpamState {
 
     /// Checks that `service` may have its ports on the nodes of `pool`.
     pub(crate) fn check_node_ports(&self, service: &Service, pool: &Pool) -> Result<(), Refusal> {
+        self.check_namespace_and_host_ports(service, pool)?;
+        if let Some(nodes) = &pool.node_pool
+            && let Some(port) = service.ports.iter().find(|port| !nodes.ports.contains(port))
+        {
+            let message = format!(
+                "{} does not allow port {port}, only {}: use one of these, or ask the administrator to add it \
+                 to the field ports",
+                pool.key,
+                short_list(nodes.describe_ports())
+            );
+            return Err(Refusal::new(RefusalReason::NotAllowed, message));
+        }
+        self.check_port_holders(service)
+    }
+
+    fn check_namespace_and_host_ports(
+        &self,
+        service: &Service,
+        pool: &Pool,
+    ) -> Result<(), Refusal> {
         let not_allowed = |message| Err(Refusal::new(RefusalReason::NotAllowed, message));
         let (key, namespace) = (&pool.key, &service.key.namespace);
         // As with any address, only the isolation of tenants takes it from a namespace.
@@ -100,20 +90,26 @@ impl IpamState {
         check_limit("the Service", service.ports.len(), "ports on the nodes", MAX_NODE_PORTS)
             .map_err(|message| Refusal::new(RefusalReason::LimitExceeded, message))?;
         for port in &service.ports {
-            if let Some(purpose) = host_ports::purpose(*port) {
+            let is_configured =
+                self.node_ports.of_control_plane.values().any(|ports| ports.contains(port));
+            let by_settings = is_configured.then_some("the control plane or kube-vip");
+            if let Some(purpose) = host_ports::purpose(*port).or(by_settings) {
                 return not_allowed(format!(
                     "{key} has the addresses of nodes, where port {port} is for {purpose}: use another port, or another pool"
                 ));
             }
-            if let Some(nodes) = pool.node_pool.as_ref().filter(|it| !it.ports.contains(port)) {
-                return not_allowed(format!(
-                    "{key} does not allow port {port}, only {}: use one of these, or ask the administrator to add it \
-                     to the field ports",
-                    short_list(nodes.describe_ports())
-                ));
-            }
         }
-        self.check_port_holders(service)
+        Ok(())
+    }
+
+    pub(crate) fn apply_control_plane_ports(
+        &mut self,
+        user: Reserver,
+        ports: BTreeSet<ServicePort>,
+    ) {
+        self.node_ports.of_control_plane.insert(user, ports);
+        self.to_reconcile.extend(self.node_ports.members.keys().cloned());
+        self.to_reconcile.extend(self.plan.refusals.keys().cloned());
     }
 
     fn check_port_holders(&self, service: &Service) -> Result<(), Refusal> {
@@ -139,18 +135,30 @@ impl IpamState {
         Ok(())
     }
 
-    /// Returns the pool that a refused Service stays in. A typing error takes nothing off the network,
-    /// but kube-proxy serves every port of a Service on the addresses in its status.
+    /// Returns the pool whose addresses a refused Service keeps. An edit of the pool takes nothing off
+    /// the network, but kube-proxy serves every port of a Service on the addresses in its status.
     pub(crate) fn kept_node_pool(&self, key: &ServiceKey) -> Option<String> {
         let service = &self.records.get(key)?.service;
-        let record = service.node_pool().filter(|_| service.exceeded_limit.is_none())?;
+        let record = self.kept_record(service).filter(|_| service.exceeded_limit.is_none())?;
+        let has_no_new_port = service.ports.iter().all(|port| record.ports.contains(port));
         let may_stay = match self.pools.as_ref().and_then(|pools| pools.named(&record.pool)) {
-            Some(Ok(pool)) => {
-                pool.node_pool.is_some() && self.check_node_ports(service, pool).is_ok()
+            Some(Ok(pool)) if pool.node_pool.is_none() => false,
+            Some(Ok(pool)) if has_no_new_port => {
+                self.check_namespace_and_host_ports(service, pool).is_ok()
+                    && self.check_port_holders(service).is_ok()
             }
-            _ => service.ports.iter().all(|port| record.ports.contains(port)),
+            Some(Ok(pool)) => self.check_node_ports(service, pool).is_ok(),
+            // Whatever has taken its addresses away may still hold.
+            _ => has_no_new_port && !record.ingress.is_empty(),
         };
         may_stay.then(|| record.pool.clone())
+    }
+
+    /// Returns the record of a refused Service, unless it has to go: nodes leave a Service with one
+    /// alone, and they decide about the control-plane address.
+    pub(crate) fn kept_record<'a>(&self, service: &'a Service) -> Option<&'a NodePoolRecord> {
+        let is_left_to_others = service.ignored || self.requests_control_plane_address(service);
+        service.node_pool().filter(|_| !is_left_to_others)
     }
 
     /// Makes the Service `key` a member of `pool`, or of none.
@@ -158,7 +166,8 @@ impl IpamState {
         let service = self.records.get(key).map(|record| &record.service);
         let mut ports: BTreeSet<_> =
             service.into_iter().flat_map(recorded_ports).copied().collect();
-        match pool {
+        // Its status is not ours to write.
+        match pool.filter(|_| service.is_some_and(|service| !service.ignored)) {
             Some(pool) => {
                 ports.extend(service.into_iter().flat_map(|service| &service.ports));
                 self.node_ports.members.insert(key.clone(), pool);

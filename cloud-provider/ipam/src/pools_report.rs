@@ -1,8 +1,8 @@
 //! The report of `kube-vip-cloud-provider pools`: pool usage, address holders and waiting Services.
 
+use crate::admission::is_only_external;
 use crate::cloud::audit::unused_addresses;
 use crate::cloud::listing::Listing;
-use crate::external_ips::is_only_external;
 use crate::free_addresses::PoolState;
 use crate::service_write::{Edit, ServiceWrite};
 use crate::state::{IpamState, ServiceRecord, Snapshot};

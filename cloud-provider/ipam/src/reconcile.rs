@@ -126,7 +126,11 @@ impl IpamState {
             return Ok(ServiceDecision::OnNodes(name.to_owned()));
         }
         let mut chosen = if specified.is_empty() {
-            AllocationRecord::for_allocation(service, &allocation)
+            AllocationRecord::for_allocation(
+                service,
+                &allocation.addresses,
+                allocation.pool.is_some(),
+            )
         } else {
             record_for_spec(service, &allocation.addresses)
         };

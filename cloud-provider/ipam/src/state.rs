@@ -1,12 +1,10 @@
 //! The state of address management: the known Services, pools and addresses in use, and the current plan.
 
-use crate::allocation_record::{accepted_vips, has_edited_annotation};
+use crate::allocation_record::{accepted_vips, external_ips_hash, has_edited_annotation};
 use crate::cloud_needs::{CloudNeeds, requests_nothing};
-use crate::external_ips::external_ips_hash;
 use crate::free_addresses::{AddressUsage, PoolState, Reserver};
 use crate::missing_config_map::ConfigMapHints;
-use crate::node_addresses::{NodeInfo, NodeView, ReadyPods};
-use crate::node_pools::NodePorts;
+use crate::node_state::{NodeInfo, NodePorts, NodeView, ReadyPods};
 use crate::plan::Plan;
 use crate::pool_choice::AutomaticPools;
 use crate::port_ranges::PortRanges;
@@ -155,6 +153,9 @@ impl IpamState {
             }
             Event::ReservedAddressesSynced => self.reserved_synced = true,
             Event::NodeChanged(name, node) => self.apply_node(name, node),
+            Event::ControlPlanePortsChanged(user, ports) => {
+                self.apply_control_plane_ports(user, ports)
+            }
             Event::NodesSynced => self.mark_nodes_synced(),
             Event::ReadyPodsChanged(ready_pods) => self.apply_ready_pods(ready_pods),
             Event::PoolsForbidden => {
@@ -640,6 +641,8 @@ pub enum Event {
     ReservedAddressesSynced,
     /// The Node with this name was added or changed; `None`: it was deleted.
     NodeChanged(String, Option<NodeInfo>),
+    /// The ports that the API servers, or kube-vip on the control planes, use now.
+    ControlPlanePortsChanged(Reserver, BTreeSet<ServicePort>),
     /// All existing Nodes have been listed.
     NodesSynced,
     /// Complete set for the Services of [`IpamState::services_that_follow_pods`].

@@ -1,9 +1,9 @@
 //! Warnings for Services that have addresses, but not those that one of their fields asks for.
 
 use crate::allocation_record::{
-    AllocationRecord, labels_hash, missing_family, sharing_key_hash, spec_agrees,
+    AllocationRecord, external_ips_hash, labels_hash, missing_family, sharing_key_hash, spec_agrees,
 };
-use crate::external_ips::{external_ips_hash, unmet_external_ips};
+use crate::external_ips::unmet_external_ips;
 use crate::pool_choice::{candidate_pools, key_of, unknown_pool_refusal};
 use crate::reconcile::ServiceDecision;
 use crate::request::{current_request, metallb_ips, pool_request};

@@ -6,7 +6,8 @@ use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use types::address::{Vip, parse_address_list};
-use types::annotations::CONTROL_PLANE_ADDRESS;
+use types::annotations::{CONTROL_PLANE_ADDRESS, CONTROL_PLANE_PORTS};
+use types::kubernetes::{ServicePort, parse_port_list};
 
 /// Name of a Node and the IP addresses in its status, without host names.
 #[must_use]
@@ -25,6 +26,13 @@ pub fn control_plane_vips(object: &Lease) -> BTreeSet<Vip> {
     let annotation = annotations.and_then(|all| all.get(CONTROL_PLANE_ADDRESS));
     let list = annotation.and_then(|text| parse_address_list(text).ok()).unwrap_or_default();
     list.iter().filter_map(|request| request.vip()).collect()
+}
+
+/// Ports that kube-vip uses or checks on the control planes, as recorded on that Lease.
+#[must_use]
+pub fn control_plane_ports(object: &Lease) -> BTreeSet<ServicePort> {
+    let list = object.metadata.annotations.as_ref().and_then(|all| all.get(CONTROL_PLANE_PORTS));
+    list.into_iter().flat_map(|list| parse_port_list(list)).collect()
 }
 
 /// Control-plane endpoint configured in kubeadm.

@@ -20,6 +20,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+pub use crate::ingress::Ingress;
 pub use crate::port::{Protocol, ServicePort, format_port_list, parse_port_list};
 
 /// Type of a Service.
@@ -52,17 +53,6 @@ pub enum TrafficPolicy {
     Cluster,
     /// Only nodes with a local endpoint can receive traffic.
     Local,
-}
-
-/// Entry of `status.loadBalancer.ingress` with an IP address.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Ingress {
-    /// `ip`.
-    pub ip: IpAddr,
-    /// Whether `ipMode` is `VIP` or missing: packets arrive at the node with this destination address.
-    pub is_vip: bool,
-    /// `ports`.
-    pub ports: Vec<ServicePort>,
 }
 
 /// The VLAN that a Service asks for, and what the announcer has decided about it.

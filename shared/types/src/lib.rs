@@ -11,6 +11,7 @@ pub mod egress;
 pub mod hash;
 pub mod help;
 pub mod host_ports;
+mod ingress;
 pub mod kubernetes;
 pub mod labels;
 pub mod leader_election;

@@ -38,7 +38,7 @@ pub struct Setting {
     /// Names in a configuration file, besides those of the flag and the variable. The first one is documented.
     pub keys: &'static [&'static str],
     /// Deprecated flags, variables or keys, which still work with a warning. A single letter is the short form
-    /// of the flag instead.
+    /// of the flag instead, and a name that is also in `keys` is a second spelling of the flag.
     pub aliases: &'static [&'static str],
     /// Type of the value.
     pub kind: ValueKind,
@@ -107,7 +107,7 @@ impl Setting {
 
     /// Deprecated names, without the short form of the flag.
     fn deprecated_names(&self) -> impl Iterator<Item = &'static str> {
-        self.aliases.iter().copied().filter(|name| name.len() > 1)
+        self.aliases.iter().copied().filter(|name| name.len() > 1 && !self.keys.contains(name))
     }
 }
 
@@ -541,7 +541,7 @@ impl ParsedSettings {
                 self.errors.push(format!("{flag_as_typed}: {message}"));
                 continue;
             };
-            if setting.flag != flag && setting.short_flag() != Some(flag) {
+            if setting.deprecated_names().any(|old| old == flag) {
                 self.warn_deprecated(flag_as_typed, &format!("--{}", setting.flag));
             }
             let value = match (inline_value, setting.kind) {

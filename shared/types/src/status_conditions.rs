@@ -5,7 +5,8 @@
 //! One more is for users: [`crate::ready`].
 
 use crate::address::Vip;
-use crate::kubernetes::{Ingress, ServicePort, format_port_list, parse_port_list};
+use crate::ingress::Ingress;
+use crate::port::{ServicePort, format_port_list, parse_port_list};
 use crate::ready::{READY, Ready};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

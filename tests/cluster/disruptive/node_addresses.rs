@@ -9,10 +9,13 @@ use tests::cluster::workspace::{GREETING, Workspace};
 use tests::cluster::{Cluster, LATER, SOON, wait};
 use tests::e2e_hosts::{CLIENT, NODES, ipv4, node_of, number_of};
 use tests::lan::{Lan, netns_socket};
-use tests::process::{kubectl, output, put_back};
+use tests::local::root;
+use tests::process::{kubectl, output, put_back, run};
 use tests::segment::curl;
 use tests::segment::echo_clients::round_trip;
 use tokio::net::TcpListener;
+use types::host_ports;
+use types::kubernetes::{Protocol, ServicePort};
 use types::ready::READY;
 
 /// The node is uncordoned when this is dropped.
@@ -55,6 +58,40 @@ async fn await_served_by(lan: &Lan, service: &TestService, nodes: &BTreeSet<Stri
         ensure!(page.starts_with(GREETING), "{page}");
     }
     Ok(())
+}
+
+/// manifests/ports-policy.yaml is deleted when this is dropped.
+struct Policy(String);
+
+impl Drop for Policy {
+    fn drop(&mut self) {
+        put_back("kubectl", &["delete", "-f", &self.0]);
+    }
+}
+
+/// Checks that the policy refuses an edit to all ports that the programs refuse, and no other edit.
+async fn check_policy(service: &TestService) -> Result<()> {
+    let policy = Policy(root().join("manifests/ports-policy.yaml").display().to_string());
+    output(kubectl(&["apply", "-f", &policy.0])).await?;
+    let mut reserved = Vec::new();
+    for protocol in [Protocol::Tcp, Protocol::Udp] {
+        let all = (1..=u16::MAX).map(|port| ServicePort { protocol, port });
+        reserved.extend(all.filter(|port| host_ports::purpose(*port).is_some()));
+    }
+    let entry = |(index, it): (usize, &ServicePort)| json!({"name": format!("port-{index}"), "port": it.port, "protocol": it.protocol.to_string()});
+    let edit =
+        json!({"spec": {"ports": reserved.iter().enumerate().map(entry).collect::<Vec<_>>()}});
+    let listed = reserved.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let patch = ["-n", &service.namespace, "patch", "service", &service.name, "--dry-run=server"];
+    let try_edit =
+        |edit: &Value| kubectl(&[&patch[..], &["--type=merge", "-p", &edit.to_string()]].concat());
+    wait::answer("the refusal by the policy", SOON, || async {
+        let said = run(try_edit(&edit)).await?.stderr;
+        ensure!(said.contains(&format!("the nodes need port {listed} on")), "{said}");
+        Ok(())
+    })
+    .await?;
+    output(try_edit(&ports(&[80, 443]))).await.map(drop)
 }
 
 async fn await_login(lan: &Lan, address: IpAddr) -> Result<()> {
@@ -108,6 +145,7 @@ async fn status_follows_nodes_and_pods_and_port_22_stays_with_the_node() -> Resu
     .await?;
     await_served_by(lan, &service, &remaining).await?;
 
+    check_policy(&service).await?;
     service.delete().await?;
     round_trip(&mut session).await.context("the connection to port 22 has ended")?;
     await_login(lan, ssh.ip()).await

@@ -70,8 +70,24 @@ spec:
     - name: kubernetes
       mountPath: "/etc/kubernetes"
       readOnly: true
+    - name: hide-pki
+      mountPath: "/etc/kubernetes/pki"
+      subPath: kube-vip-empty
+      readOnly: true
+    - name: hide-tmp
+      mountPath: "/etc/kubernetes/tmp"
+      subPath: kube-vip-empty
+      readOnly: true
   volumes:
   - name: kubernetes
     hostPath:
       path: "/etc/kubernetes"
       type: Directory
+  - name: hide-pki
+    hostPath:
+      path: "/etc/kubernetes/pki"
+      type: DirectoryOrCreate
+  - name: hide-tmp
+    hostPath:
+      path: "/etc/kubernetes/tmp"
+      type: DirectoryOrCreate

@@ -70,6 +70,14 @@ spec:
     - name: kubernetes
       mountPath: "/etc/kubernetes"
       readOnly: true
+    - name: hide-pki
+      mountPath: "/etc/kubernetes/pki"
+      subPath: kube-vip-empty
+      readOnly: true
+    - name: hide-tmp
+      mountPath: "/etc/kubernetes/tmp"
+      subPath: kube-vip-empty
+      readOnly: true
     - name: hello-key
       mountPath: "/etc/kube-vip"
       readOnly: true
@@ -78,6 +86,14 @@ spec:
     hostPath:
       path: "/etc/kubernetes"
       type: Directory
+  - name: hide-pki
+    hostPath:
+      path: "/etc/kubernetes/pki"
+      type: DirectoryOrCreate
+  - name: hide-tmp
+    hostPath:
+      path: "/etc/kubernetes/tmp"
+      type: DirectoryOrCreate
   - name: hello-key
     hostPath:
       path: "/etc/kube-vip"

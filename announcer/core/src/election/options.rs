@@ -31,11 +31,11 @@ define_settings! {
             help: "No effect: when an interface loses its carrier, its VIPs always move to another node at once.",
         }
         LOSE_LEADERSHIP_TIMEOUT: u32 {
-            flag: "loseLeadershipTimeoutSeconds", variable: "vip_loseleadership_timeout_seconds",
-            aliases: &["loseLeadershiptTimeoutSeconds"],
+            flag: "loseLeadershiptTimeoutSeconds", variable: "vip_loseleadership_timeout_seconds",
+            keys: &["loseLeadershipTimeoutSeconds"], aliases: &["loseLeadershipTimeoutSeconds"],
             parser: |text| parse_as(text, "a number of whole seconds, such as 30"),
             value_name: "SECONDS",
-            help: "No effect: VIPs move without a delay.",
+            help: "No effect: VIPs move without a delay. The flag may also be spelt --loseLeadershipTimeoutSeconds.",
         }
         HELLO_INTERVAL: Option<Duration> {
             flag: "helloInterval", variable: "vip_hello_interval",

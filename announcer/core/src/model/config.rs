@@ -66,7 +66,7 @@ pub struct Config {
     pub control_plane_sharing: Option<ControlPlaneSharing>,
     /// Lease of the control plane where another process announces that; `None`: the default name,
     /// beside the Lease for Services.
-    pub other_control_plane_lease: Option<ObjectKey>,
+    pub named_control_plane_lease: Option<ObjectKey>,
     /// Lease of the default group, which has all Services without a group of their own (`svc_leasename`).
     pub services_lease: ObjectKey,
     /// Number of nodes that announce.
@@ -122,7 +122,7 @@ impl Config {
             class: ClassRule { name: "kube-vip.io/kube-vip-class".to_owned(), accept_unset: true },
             followed_classes: BTreeSet::new(),
             control_plane_sharing: None,
-            other_control_plane_lease: None,
+            named_control_plane_lease: None,
             services_lease: ObjectKey::new("kube-system", "plndr-svcs-lock"),
             ownership_mode: OwnershipMode::Single,
             update_status: true,

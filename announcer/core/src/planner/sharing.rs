@@ -97,9 +97,15 @@ impl<'a> Requester<'a> {
     }
 
     /// Returns its rank for the ports of `vip`; the lowest gets them. A Service that works keeps them, whatever its age.
-    fn port_rank(&self, vip: Vip) -> impl Ord + use<'a> {
-        // Other controllers list no ports in the status.
-        let has_ports = self.has_ports_on(vip) || self.is_followed;
+    ///
+    /// `listed` are the ports of `vip` in the statuses that nodes have written.
+    fn port_rank(&self, vip: Vip, listed: &BTreeSet<ServicePort>) -> impl Ord + use<'a> {
+        // Other controllers list no ports in the status, and leave an address there that was refused.
+        let has_ports = if self.is_followed {
+            !self.service.ports.iter().any(|port| listed.contains(port))
+        } else {
+            self.has_ports_on(vip)
+        };
         let has_address = self.service.has_in_status(vip);
         // Up to 0.2.0, a Service without endpoints kept its status while another one was served on its port.
         let may_be_outdated = has_ports && self.nodes.is_none();
@@ -145,7 +151,10 @@ pub(super) fn conflicts<'a>(
 ) -> BTreeMap<&'a ServiceKey, String> {
     let mut shared = shared_addresses(requesters);
     for (vip, rivals) in &mut shared {
-        rivals.sort_by_cached_key(|rival| rival.port_rank(*vip));
+        let ours = rivals.iter().filter(|rival| !rival.is_followed);
+        let entries = ours.flat_map(|rival| &rival.service.ingress).filter(|it| it.ip == vip.ip());
+        let listed = entries.flat_map(|entry| entry.ports.iter().copied()).collect();
+        rivals.sort_by_cached_key(|rival| rival.port_rank(*vip, &listed));
         // The namespace that had the address first keeps it, even if its ports have changed.
         if is_isolated && let Some(first) = first_user(*vip, rivals) {
             rivals.sort_by_key(|rival| !rival.is_in_namespace_of(first));

@@ -88,7 +88,7 @@ fn kubeconfig_with_custom_name_is_read_by_pod() {
 
 #[test]
 fn static_pod_hides_the_keys_of_kubeadm_unless_its_kubeconfig_may_need_them() {
-    let pod = "pod --controlplane --interface eth0 --address 192.0.2.40";
+    let pod = "manifest pod --controlplane --interface eth0 --address 192.0.2.40";
     let hides_keys = |more: &str| {
         let text = print(&format!("{pod}{more}")).unwrap();
         text.contains("mountPath: \"/etc/kubernetes/pki\"\n      subPath: kube-vip-empty")

@@ -32,7 +32,7 @@ const EXAMPLE_VALUES: [(&str, &str); 84] = [
     ("leaseRenewDuration", "4"),
     ("leaseRetry", "2"),
     ("namespace", "red"),
-    ("loseLeadershipTimeoutSeconds", "9"),
+    ("loseLeadershiptTimeoutSeconds", "9"),
     ("prometheusHTTPServer", ":9999"),
     ("healthCheckPort", "8080"),
     ("vip_arpRate", "1000"),

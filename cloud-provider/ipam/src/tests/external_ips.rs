@@ -109,14 +109,12 @@ fn write_status(fixture: &mut IpamFixture, key: &ServiceKey) {
 
 #[test]
 fn service_of_an_earlier_version_keeps_its_address() {
-    // 0.4.0 wrote the same for a Service with the field as for one without.
+    // 0.4.0 wrote the same for a Service with the field as for one without, and no record.
     let mut fixture = IpamFixture::with_pools(&POOLS);
     let key = fixture.store(service("shop", "gateway"));
     fixture.settle();
     let mut stored = fixture.service(&key).clone();
-    let record = stored.options.allocation_record.take().unwrap();
-    let parts = record.split(';').filter(|part| !part.starts_with("external="));
-    stored.options.allocation_record = Some(parts.collect::<Vec<_>>().join(";").into());
+    stored.options.allocation_record = None;
     fixture.cluster.store(with_external_ips(stored, "10.0.0.7"));
 
     fixture.restart(&POOLS);
@@ -129,7 +127,7 @@ fn service_of_an_earlier_version_keeps_its_address() {
 fn typing_error_in_the_pool_gives_no_other_address() {
     let mut fixture = IpamFixture::with_pools(&[POOLS[0], ("pool-a", "addresses: 10.3.0.0/2x")]);
     let key = fixture.store(gateway("10.3.0.2"));
-    assert_eq!(reason(&fixture.settle(), &key), Some(RefusalReason::InvalidPool));
+    assert_eq!(reason(&fixture.settle(), &key), Some(RefusalReason::PoolSyntax));
     fixture.ipam.apply(pools_seen(&[POOLS[0], ("pool-a", "addresses: 10.3.0.0/29")]));
     fixture.settle();
     assert_eq!(fixture.addresses(&key), "10.3.0.2");

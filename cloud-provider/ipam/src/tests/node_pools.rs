@@ -1,7 +1,8 @@
 //! Pools with `addresses: nodes`.
 
 use super::cluster::{IpamFixture, dual_stack, pools_seen, port, reason, service};
-use crate::node_addresses::NodeInfo;
+use crate::free_addresses::Reserver;
+use crate::node_state::NodeInfo;
 use crate::plan::Plan;
 use crate::ready_condition::ReadyConditions;
 use crate::refusal::RefusalReason;
@@ -200,9 +201,74 @@ fn restart_and_typing_errors_leave_the_status_alone() {
 }
 
 #[test]
-fn pool_without_a_node_says_so() {
-    let pool = "{addresses: nodes, kube-proxy-mode: none, nodes: edge=ys}";
-    let mut fixture = Fixture::new(&[("pool-hosts", pool)]);
+fn edit_of_the_pool_is_reported_and_takes_no_address_away() {
+    let mut fixture = Fixture::new(&[POOL]);
+    let web = fixture.serve(on_port("web", 443));
+    let listed = fixture.status(&web);
+    let with = |field| format!("{{addresses: nodes, kube-proxy-mode: none, {field}}}");
+    fixture.provider.ipam.apply(pools_seen(&[(POOL.0, &with("ports: [80, 433]"))]));
+    assert_eq!(reason(&fixture.settle(), &web), Some(RefusalReason::NotAllowed));
+    assert_eq!(fixture.status(&web), listed);
+    fixture.provider.ipam.apply(pools_seen(&[(POOL.0, &with("nodes: edge=ys"))]));
+    assert_eq!((fixture.status(&web), fixture.problem(&web)), (listed, Some("NoNodes")));
+}
+
+#[test]
+fn wrong_port_does_not_move_the_service_to_another_pool() {
+    let pools = [POOL, ("range-global", "10.0.0.1-10.0.0.9")];
+    let mut fixture = Fixture::new(&pools);
     let web = fixture.serve(on_port("web", 80));
-    assert_eq!((fixture.status(&web).as_str(), fixture.problem(&web)), ("", Some("NoNodes")));
+    let listed = fixture.status(&web);
+    fixture.provider.edit(&web, |web| web.ports.push(port(8080)));
+    assert_eq!((fixture.status(&web).as_str(), fixture.problem(&web)), ("", Some("NotAllowed")));
+    fixture.restart(&pools);
+    let other = fixture.serve(on_port("other", 80));
+    assert_eq!(
+        (fixture.provider.addresses(&web), fixture.provider.addresses(&other)),
+        ("", "10.0.0.1")
+    );
+    fixture.provider.edit(&web, |web| web.ports.truncate(1));
+    assert_eq!((fixture.status(&web), fixture.problem(&web)), (listed, None));
+}
+
+#[test]
+fn port_of_the_api_server_is_refused_whatever_it_is() {
+    let mut fixture = Fixture::new(&[POOL]);
+    let web = fixture.serve(on_port("web", 443));
+    let servers = Reserver::ApiServers("kubernetes".to_owned());
+    fixture.provider.ipam.apply(Event::ControlPlanePortsChanged(servers, [port(443)].into()));
+    assert_eq!((fixture.status(&web).as_str(), fixture.problem(&web)), ("", Some("NotAllowed")));
+}
+
+#[test]
+fn node_is_listed_if_it_is_the_endpoint_of_kubeadm_but_not_by_a_vip() {
+    let mut fixture = Fixture::new(&[POOL]);
+    fixture.edit_node("n2", |node| node.addresses.insert(0, "10.9.0.75".parse().unwrap()));
+    for (reserver, address) in
+        [(Reserver::ControlPlaneEndpoint, "10.9.0.1"), (Reserver::ControlPlaneVip, "10.9.0.75")]
+    {
+        let addresses = [address.parse().unwrap()].into();
+        fixture.provider.ipam.apply(Event::ReservedAddressesChanged(reserver, addresses));
+    }
+    let web = fixture.serve(on_port("web", 80));
+    assert_eq!(fixture.status(&web), "10.9.0.1,10.9.0.2,10.9.0.3");
+}
+
+#[test]
+fn service_that_is_ignored_or_asks_for_the_control_plane_address_is_left_to_others() {
+    let edits: [fn(&mut Service); 2] =
+        [|web| web.ignored = true, |web| web.loadbalancer_ips = Some("10.9.0.75".to_owned())];
+    for edit in edits {
+        let mut fixture = Fixture::new(&[POOL]);
+        let vips = ["10.9.0.75".parse().unwrap()].into();
+        fixture
+            .provider
+            .ipam
+            .apply(Event::ReservedAddressesChanged(Reserver::ControlPlaneVip, vips));
+        let web = fixture.serve(on_port("web", 80));
+        fixture.provider.edit(&web, edit);
+        fixture.settle();
+        let service = fixture.provider.service(&web);
+        assert_eq!((service.node_pool(), service.ready()), (None, None));
+    }
 }

@@ -1,7 +1,8 @@
 //! Addresses in the Lease of the control plane.
 
 use super::*;
-use crate::leases::tests::store::RemovedAnnotations;
+use crate::leases::tests::store::{RemovedAnnotations, election_config};
+use crate::model::config::ElectionConfig;
 use crate::model::recorded_owners::GroupHolder;
 use std::collections::BTreeMap;
 
@@ -119,4 +120,18 @@ fn stripped_annotations_are_rewritten_once_per_period() {
         assert_eq!(lease.epoch.as_deref(), Some("4"));
         assert_eq!(lease.address.as_deref(), Some("192.0.2.41"));
     }
+}
+
+#[test]
+fn legacy_holder_of_a_lease_for_both_owns_all_services() {
+    let mut store = SimulatedLeases::default();
+    store.write_as_other(lease(), lease_held_by("go", 5));
+    let mut simulation = LeaseSimulation::new("n1", store);
+    let config = ElectionConfig { shared_legacy_lease: Some(lease()), ..election_config("n1") };
+    simulation.sync = LeaseSync::new(config);
+    let mut simulation =
+        simulation.with_groups(groups_with_control_plane(&["192.0.2.40"], &[(VIP, 1)]));
+    simulation.handle_input(Input::WatchEvent(LeaseWatchEvent::Synced));
+    simulation.run(at(200));
+    assert_eq!(holder(&simulation, VIP), Some(GroupHolder::LegacyKubeVip("go".to_owned())));
 }

@@ -26,13 +26,17 @@ pub(super) fn node_lease(node: &str) -> ObjectKey {
 }
 
 pub(super) fn lease_sync(node: &str) -> LeaseSync {
+    LeaseSync::new(election_config(node))
+}
+
+pub(super) fn election_config(node: &str) -> ElectionConfig {
     let settings = LeaseSettings {
         identity: node.to_owned(),
         duration: Duration::from_secs(5),
         renew_deadline: Duration::from_secs(3),
         retry_period: Duration::from_secs(1),
     };
-    LeaseSync::new(ElectionConfig { lease: default_lease(), shared_legacy_lease: None, settings })
+    ElectionConfig { lease: default_lease(), shared_legacy_lease: None, settings }
 }
 
 /// Returns the groups of a node that may own `known` and owns `owned` with these epochs.

@@ -71,4 +71,6 @@ fn status_of_another_controller_takes_nothing_from_a_holder() {
     let older = Service { ports, ..gateway("192.0.2.1") };
     fixture.input([endpoint(&older), Event::Cluster(ClusterEvent::for_service(older))]);
     assert_eq!((fixture.run(60), fixture.condition()), (0, Some((true, ""))));
+    fixture.edit(|holder| holder.ports.push(ServicePort::tcp(443)));
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, ""))));
 }
