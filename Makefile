@@ -15,11 +15,14 @@ BED := tests/bed/bed.sh
 PROGRAMS := kube-vip kube-vip-cloud-provider kubectl-vip
 VERSION := $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' Cargo.toml)
 
-.PHONY: help build demo demo-control-plane check test test-extended soak bench lint fuzz static buildah images deb toolchain release publish release-page tag \
+.PHONY: help install build demo demo-control-plane check test test-extended soak bench lint fuzz static buildah images deb toolchain release publish release-page tag \
 	tools docs failover-chart manifests advisories clean
 
 help: ## lists the targets
 	@sed -n 's/^\([a-z-]*\):[^#]*## \(.*\)/make \1#\2/p' $(MAKEFILE_LIST) | awk -F '#' '{ printf "%-25s%s\n", $$1, $$2 }'
+
+install: ## installs or upgrades on the current cluster: RANGE=FIRST-LAST, and NODES="root@n1 root@n2" or REGISTRY=HOST/PATH
+	@manifests/install.sh
 
 build: ## builds both programs and the plugin for this machine, not optimised: target/build
 	@tools/build.sh target/build $(PROGRAMS)

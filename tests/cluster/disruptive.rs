@@ -13,6 +13,7 @@ mod failover;
 mod first_day;
 mod gateways;
 mod lost_nodes;
+mod make_install;
 mod node_addresses;
 mod planned_moves;
 mod plugin;

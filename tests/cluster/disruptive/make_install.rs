@@ -1,0 +1,66 @@
+//! `make install` as the README has it, with the images of the tests and with the test cluster's way to run a command on a node.
+
+use anyhow::{Result, ensure};
+use std::collections::BTreeMap;
+use std::env;
+use tests::cluster::programs::ANNOUNCER;
+use tests::cluster::workspace::{GREETING, Workspace};
+use tests::cluster::{Cluster, LATER, SYSTEM, wait};
+use tests::e2e_hosts::{NODES, ipv4};
+use tests::local::root;
+use tests::process::{kubectl, output, run};
+use tests::segment::curl;
+use tokio::process::Command;
+
+const RANGE: &str = "198.18.0.170-198.18.0.171";
+
+/// Returns whether it has succeeded, and all that it has printed.
+async fn make_install(range: &str) -> Result<(bool, String)> {
+    let images = env::var_os("KUBE_VIP_IMAGES").unwrap_or(root().join("target/test/images").into());
+    let mut make = Command::new("make");
+    make.args(["install", &format!("RANGE={range}"), &format!("NODES={}", NODES.join(" "))]);
+    make.current_dir(root()).env("BUILT", images).env_remove("REGISTRY");
+    make.env("SSH", format!("{} exec", env::var("BED")?));
+    make.env("PATH", format!("{}:{}", env::var("KUBE_VIP_BIN_DIR")?, env::var("PATH")?));
+    let ended = run(make).await?;
+    Ok((ended.status.success(), format!("{}{}", ended.stdout, ended.stderr)))
+}
+
+async fn assert_stops(range: &str, expected: &str) -> Result<()> {
+    let (has_succeeded, printed) = make_install(range).await?;
+    ensure!(!has_succeeded && printed.starts_with("Cluster: "), "{printed}");
+    ensure!(printed.contains(expected) && !printed.contains("== "), "{printed}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn first_run_installs_and_second_run_upgrades_without_changing_the_pool() -> Result<()> {
+    let cluster = Cluster::without_programs().await?;
+    let _pools = cluster.without_pools().await?;
+    assert_stops("", "Their subnet: 198.18.0.0/24").await?;
+    assert_stops("198.18.0.170..171x", "is no range").await?;
+    assert_stops("198.18.0.171-198.18.0.170", "cannot be used").await?;
+    assert_eq!(cluster.pools().await?, None);
+
+    let (has_succeeded, printed) = make_install(RANGE).await?;
+    ensure!(has_succeeded && printed.contains("== kubectl vip status"), "{printed}");
+    let workspace = Workspace::with_backend(&cluster, "installed").await?;
+    let service = workspace.expose("web").await?;
+    assert_eq!(service.addresses_within(LATER).await?, [ipv4(170)]);
+    let page = wait::answer("the page", LATER, || curl(&cluster.bed, ipv4(170), 80)).await?;
+    ensure!(page.starts_with(GREETING), "{page}");
+
+    let first_pod = cluster.announcer_pod("n1").await?.metadata.uid;
+    let (has_succeeded, printed) = make_install("198.18.0.180-198.18.0.181").await?;
+    ensure!(has_succeeded && printed.contains("RANGE is not used"), "{printed}");
+    ensure!(printed.contains("198.18.0.170"), "the status lacks the Service: {printed}");
+    assert_ne!(cluster.announcer_pod("n1").await?.metadata.uid, first_pod);
+    let pools = BTreeMap::from([("range-global".to_owned(), RANGE.to_owned())]);
+    assert_eq!(cluster.pools().await?, Some(pools));
+    ensure!(curl(&cluster.bed, ipv4(170), 80).await?.starts_with(GREETING));
+
+    let set = format!("daemonset/{ANNOUNCER}");
+    output(kubectl(&["-n", SYSTEM, "set", "env", &set, "vip_leaseduration=15"])).await?;
+    assert_stops("", "would change your settings of the DaemonSet kube-vip-ds (vip_leaseduration)")
+        .await
+}
