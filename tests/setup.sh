@@ -15,7 +15,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/setup/kernel.sh
 . tests/setup/lacking.sh
 
-KEYS=(root tools servers network-managers kubernetes old-kubernetes cluster helm prometheus traefik release vm packaging debian-roots lint-tools)
+KEYS=(root tools servers network-managers kubernetes old-kubernetes cluster helm prometheus release vm packaging debian-roots lint-tools)
 
 check() {
   local compilers all packages
@@ -60,7 +60,7 @@ fetch_extended() {
   fi
   for name in 11 13; do attempt "a root of Debian $name" tests/packaging/debian-root.sh "$name"; done
   attempt 'the oldest Kubernetes' with_oldest fetch_kubernetes
-  for name in traefik mdbook actionlint cargo-deny; do attempt "$name" tools/program.sh "$name"; done
+  for name in mdbook actionlint cargo-deny; do attempt "$name" tools/program.sh "$name"; done
 }
 
 missing() {

@@ -28,7 +28,6 @@ lacking() {
       lacking_program prometheus fetch
       has_program promtool || echo "promtool; $(apt_remedy fetch)"
       ;;
-    traefik) has_program traefik || echo 'Traefik; put micromamba, mamba or conda on the PATH, and run "tests/setup.sh fetch extended"' ;;
     release) tests/released.sh --cached last || release_remedy ;;
     vm)
       kernel_obstacle | grep . && return
