@@ -541,7 +541,7 @@ impl ParsedSettings {
                 self.errors.push(format!("{flag_as_typed}: {message}"));
                 continue;
             };
-            if setting.deprecated_names().any(|old| old == flag) {
+            if setting.flag != flag && setting.deprecated_names().any(|old| old == flag) {
                 self.warn_deprecated(flag_as_typed, &format!("--{}", setting.flag));
             }
             let value = match (inline_value, setting.kind) {

@@ -3,6 +3,7 @@
 use super::pod_and_daemonset::Finally;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use std::cell::Cell;
 use tests::cluster::install::announcer_manifest_with;
 use tests::cluster::programs::{ANNOUNCER, CLOUD_PROVIDER};
 use tests::cluster::service::TestService;
@@ -10,12 +11,12 @@ use tests::cluster::workspace::Workspace;
 use tests::cluster::{LATER, SOON, SYSTEM, apply, wait};
 use tests::control_planes::static_pods::StaticPods;
 use tests::control_planes::{ControlPlanes, PORT};
-use tests::e2e_hosts::VIPS;
+use tests::e2e_hosts::{CLIENT, VIPS, authority};
 use tests::failover::cable::{Cut, pull_until};
-use tests::failover::{Verdict, client_probes::Watch};
+use tests::failover::client_probes::Watch;
 use tests::lan::Lan;
 use tests::local::{ScratchFile, root};
-use tests::process::put_back;
+use tests::process::{put_back, run};
 use tests::segment::reachability::Reach;
 use tests::traefik::{self, await_pages, send_requests};
 use tokio::time::Instant;
@@ -27,14 +28,38 @@ fn ports(numbers: &[u16]) -> Value {
     json!({"spec": {"ports": numbers.iter().map(port).collect::<Vec<_>>()}})
 }
 
-/// Returns what clients of the API server have seen during `action`.
-async fn watching(watch: &Watch, action: impl Future<Output = Result<()>>) -> Result<Verdict> {
-    let mark = watch.mark();
-    action.await?;
+/// Asks the API server on a new connection each time, until `is_done`. Returns the number of requests, and of failed ones.
+///
+/// The handshakes of a `Watch` would not do: they also count an API server that is slow for a moment.
+async fn ask_api_server(lan: &Lan, is_done: &Cell<bool>) -> Result<(usize, usize)> {
+    let url = format!("https://{}/version", authority(VIPS[0], PORT));
+    let (mut requests, mut failed) = (0, 0);
+    while !is_done.get() {
+        let mut curl = lan.on(CLIENT, "curl");
+        curl.args(["--silent", "--insecure", "--fail", "--max-time", "10", &url]);
+        requests += 1;
+        failed += usize::from(!run(curl).await?.status.success());
+    }
+    Ok((requests, failed))
+}
+
+/// Returns how many requests to the API server have failed during `action`, which must not move the address.
+async fn count_failures(
+    lan: &Lan,
+    watch: &Watch,
+    action: impl Future<Output = Result<()>>,
+) -> Result<usize> {
+    let (mark, is_done) = (watch.mark(), Cell::new(false));
+    let acting = async {
+        action.await?;
+        is_done.set(true);
+        Ok(())
+    };
+    let ((), (requests, failed)) = tokio::try_join!(acting, ask_api_server(lan, &is_done))?;
+    println!("API server: {failed} of {requests} requests failed");
     let verdict = watch.since(&mark);
-    println!("API server: {}", verdict.told());
     ensure!(verdict.moves == 0, "a Service has moved the address: {verdict:?}");
-    Ok(verdict)
+    Ok(failed)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -55,21 +80,18 @@ async fn service_follows_the_address_and_never_moves_it() -> Result<()> {
     await_pages(bed, VIPS[0]).await?;
 
     let mut watch = control_planes.watch().await?;
-    let count_failures = async |_| Ok(send_requests(bed, VIPS[0], Instant::now(), 60).await.len());
+    let ask_traefik = async |_| Ok(send_requests(bed, VIPS[0], Instant::now(), 60).await.len());
     let (pulled, failed) =
-        pull_until(&mut StaticPods(&control_planes), &mut watch, Cut::Cable, count_failures)
-            .await?;
+        pull_until(&mut StaticPods(&control_planes), &mut watch, Cut::Cable, ask_traefik).await?;
     println!("API server: {}; Traefik: {failed} of 60 requests failed", pulled.verdict.told());
     ensure!(pulled.verdict.moves == 1, "{:?}", pulled.verdict);
     // A third of Traefik's own connections go to the backend on the lost node.
     ensure!(failed < 45, "{failed} of 60 requests failed after the address had moved");
     await_pages(bed, VIPS[0]).await?;
 
-    let edited = watching(&watch, add_port(bed, &service)).await?;
-    ensure!(edited.all_visits().failed == 0, "{edited:?}");
-    watching(&watch, ask_for_port_of_api_server(bed, &service)).await?;
-    let deleted = watching(&watch, delete(bed, &service)).await?;
-    ensure!(deleted.all_visits().failed == 0, "{deleted:?}");
+    assert_eq!(count_failures(bed, &watch, add_port(bed, &service)).await?, 0);
+    count_failures(bed, &watch, ask_for_port_of_api_server(bed, &service)).await?;
+    assert_eq!(count_failures(bed, &watch, delete(bed, &service)).await?, 0);
     Ok(())
 }
 
@@ -79,7 +101,7 @@ async fn add_port(lan: &Lan, service: &TestService) -> Result<()> {
     await_pages(lan, VIPS[0]).await
 }
 
-/// kube-proxy may serve that port until the status is emptied, so failed handshakes are only printed.
+/// kube-proxy may serve that port until the status is emptied, so failed requests are only printed.
 async fn ask_for_port_of_api_server(lan: &Lan, service: &TestService) -> Result<()> {
     service.change(&ports(&[80, PORT])).await?;
     service.loses_its_addresses().await?;

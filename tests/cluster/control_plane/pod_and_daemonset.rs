@@ -8,6 +8,7 @@ use kube::api::ListParams;
 use std::net::IpAddr;
 use tests::cluster::install::SLOW_HELLO_INTERVAL;
 use tests::cluster::programs::{ANNOUNCER, CLOUD_PROVIDER};
+use tests::cluster::service::NewService;
 use tests::cluster::workspace::{GREETING, Workspace};
 use tests::cluster::{LATER, SYSTEM, apply, wait};
 use tests::control_planes::ControlPlanes;
@@ -16,11 +17,14 @@ use tests::local::{ScratchFile, root};
 use tests::process::{kubectl, output, put_back};
 use tests::segment::{answering, curl};
 use tokio::process::Command;
+use types::annotations::LOADBALANCER_IPS;
 
 /// What both ways are asked for; `--address` and the VIPs come first.
 const FLAGS: [&str; 5] = ["--interface", "eth0", "--controlplane", "--arp", "--leaderElection"];
 /// The DaemonSet of the control plane's address alone.
 const DAEMON_SET: &str = "kube-vip-cp-ds";
+/// The namespace that may ask for the control-plane address.
+const HYBRID: &str = "hybrid";
 /// The mark of nodes that take no ordinary pods.
 const TAINT: &str = "node-role.kubernetes.io/control-plane";
 
@@ -71,7 +75,8 @@ async fn one_pod_serves_control_plane_and_service_vips() -> Result<()> {
     let members = control_planes.members().await?;
     let _at_first = as_at_first(&members);
     let vips = vips();
-    let flags = flags(&vips, &["--services", "--helloInterval", SLOW_HELLO_INTERVAL]);
+    let may_ask = format!("--controlPlaneServiceNamespaces={HYBRID}");
+    let flags = flags(&vips, &["--services", &may_ask, "--helloInterval", SLOW_HELLO_INTERVAL]);
     try_join_all(members.iter().map(|node| control_planes.replace_pod(node, &flags))).await?;
     await_one_owner(&control_planes, VIPS[0]).await?;
     apply(&root().join("manifests/cloud-provider.yaml")).await?;
@@ -79,7 +84,9 @@ async fn one_pod_serves_control_plane_and_service_vips() -> Result<()> {
         let set = format!("statefulset/{CLOUD_PROVIDER}");
         put_back("kubectl", &["-n", SYSTEM, "delete", &set]);
     });
-    let workspace = Workspace::with_backend(cluster, "hybrid").await?;
+    let workspace = Workspace::named(cluster, HYBRID).await?;
+    output(kubectl(&["create", "namespace", HYBRID])).await?;
+    workspace.start_backend("web", 2).await?;
     cluster.await_cloud_provider().await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.140/32").await?;
     let service = workspace.expose("web").await?;
@@ -89,6 +96,14 @@ async fn one_pod_serves_control_plane_and_service_vips() -> Result<()> {
     let page =
         wait::answer("the rules of kube-proxy", LATER, || curl(&cluster.bed, address, 80)).await?;
     ensure!(page.starts_with(GREETING), "another page");
+
+    let ingress = NewService::called("ingress").annotated(LOADBALANCER_IPS, &VIPS[0].to_string());
+    let ingress = workspace.create(ingress).await?;
+    assert_eq!(ingress.addresses_within(LATER).await?, [VIPS[0]]);
+    let page =
+        wait::answer("the rules of kube-proxy", LATER, || curl(&cluster.bed, VIPS[0], 80)).await?;
+    ensure!(page.starts_with(GREETING), "another page on the control-plane address");
+    ingress.delete().await?;
     await_one_owner(&control_planes, VIPS[0]).await
 }
 
