@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
-# demo-picture.sh: turns what `make demo` prints, on standard input, into the picture of the README, from the first step of the demo on.
+# demo-picture.sh: turns what `make demo` prints, on standard input, into the picture of the README: the status and the pulled cable.
 #   make demo | tools/demo-picture.sh >docs/images/demo.svg
 set -euo pipefail
 
 awk '
-  {
+  /All of it on one screen/ { is_shown = 1 }
+  /One address on all nodes/ { is_shown = 0 }
+  is_shown {
     gsub(/\033\[[0-9;]*m/, "")
     if (length($0) > columns) columns = length($0)
     gsub(/&/, "\\&amp;")
