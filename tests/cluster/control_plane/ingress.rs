@@ -37,6 +37,8 @@ async fn ask_api_server(lan: &Lan, is_done: &Cell<bool>) -> Result<(usize, usize
     while !is_done.get() {
         let mut curl = lan.on(CLIENT, "curl");
         curl.args(["--silent", "--insecure", "--fail", "--max-time", "10", &url]);
+        // Reading the CAs of the system would take most of the time.
+        curl.args(["--cacert", "/dev/null", "--capath", "/dev/null"]);
         requests += 1;
         failed += usize::from(!run(curl).await?.status.success());
     }
@@ -44,6 +46,7 @@ async fn ask_api_server(lan: &Lan, is_done: &Cell<bool>) -> Result<(usize, usize
 }
 
 /// Returns how many requests to the API server have failed during `action`, which must not move the address.
+#[expect(clippy::print_stdout, reason = "the counts are the result")]
 async fn count_failures(
     lan: &Lan,
     watch: &Watch,

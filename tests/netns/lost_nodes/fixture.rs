@@ -205,8 +205,11 @@ impl Lab {
         let tables = ruleset.split("\ntable ");
         for table in tables.filter(|table| table.contains(" kube-vip.lost.")) {
             let words: Vec<&str> = table.split_whitespace().collect();
-            let expiring = words.windows(2).filter(|pair| pair[1] == "timeout");
-            addresses.extend(expiring.filter_map(|pair| pair[0].parse::<IpAddr>().ok()));
+            for pair in words.windows(2) {
+                if let [address, "timeout"] = pair {
+                    addresses.extend(address.parse::<IpAddr>());
+                }
+            }
         }
         Ok(addresses)
     }

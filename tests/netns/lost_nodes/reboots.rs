@@ -11,7 +11,8 @@ async fn start_on_n3(lab: &mut Lab) -> Result<()> {
     lab.segment.start_announcer("n3", &[])?;
     wait::answer("the hellos of n3", LATER, || async {
         let status = serde_json::to_value(lab.segment.status_of("n1").await?)?;
-        ensure!(status["members"].to_string().contains(r#""n3""#), "{status}");
+        let members = status.get("members").map(ToString::to_string).unwrap_or_default();
+        ensure!(members.contains(r#""n3""#), "{status}");
         lab.segment.status_of("n3").await.map(drop)
     })
     .await

@@ -38,9 +38,9 @@ async fn create_pod(lab: &Lab, namespace: &str, pod: &str) -> Result<()> {
     Ok(())
 }
 
-async fn create_backend(lab: &Lab, namespace: &str, name: &str, mut spec: Value) -> Result<()> {
-    spec["type"] = json!("ClusterIP");
-    let service = NewService::called(name).with(&json!({"spec": spec}));
+async fn create_backend(lab: &Lab, namespace: &str, name: &str, spec: Value) -> Result<()> {
+    let inside = json!({"spec": {"type": "ClusterIP"}});
+    let service = NewService::called(name).with(&json!({"spec": spec})).with(&inside);
     lab.segment.api.create(namespace, service).await.map(drop)
 }
 
