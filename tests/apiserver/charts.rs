@@ -437,6 +437,10 @@ async fn type_the_page_of_installation(bare: Bare) -> Result<()> {
     let folders = [kubectl.to_owned(), helm.folder().to_owned()].into_iter();
     let path = std::env::join_paths(folders.chain(std::env::split_paths(&path)))?;
     for command in commands(PAGE)?.into_iter().filter(|command| !command.not_run) {
+        // It needs nodes, so cluster::disruptive::make_install runs it.
+        if command.text.starts_with("make install") {
+            continue;
+        }
         let mut bash = Command::new("bash");
         bash.args(["-euo", "pipefail", "-c", &command.text]).current_dir(root());
         bash.env("PATH", &path).env("KUBECONFIG", bare.admin());
