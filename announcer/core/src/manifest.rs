@@ -475,7 +475,7 @@ pub const KUBEADM_DIR: &str = "/etc/kubernetes";
 const KEY_DIRS: [&str; 2] = ["pki", "tmp"];
 
 /// Returns whether the kubeconfig at `path`, or the default one, is kubeadm's. Any other may name
-/// files in [`KEY_DIRS`], so these cannot be hidden.
+/// files in `pki` or `tmp`, so these cannot be hidden.
 #[must_use]
 pub fn is_kubeconfig_of_kubeadm(path: Option<&str>) -> bool {
     let names = ["admin.conf", "super-admin.conf"];

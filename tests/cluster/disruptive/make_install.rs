@@ -20,6 +20,8 @@ async fn make_install(range: &str) -> Result<(bool, String)> {
     let mut make = Command::new("make");
     make.args(["install", &format!("RANGE={range}"), &format!("NODES={}", NODES.join(" "))]);
     make.current_dir(root()).env("BUILT", images).env_remove("REGISTRY");
+    // As if it were typed, not as a part of `make test-extended`.
+    make.env_remove("MAKELEVEL").env_remove("MAKEFLAGS");
     make.env("SSH", format!("{} exec", env::var("BED")?));
     make.env("PATH", format!("{}:{}", env::var("KUBE_VIP_BIN_DIR")?, env::var("PATH")?));
     let ended = run(make).await?;
