@@ -17,7 +17,8 @@ use tokio::time::timeout;
 
 pub(super) const VIPS: [IpAddr; 2] = [ipv4(100), ipv6(100)];
 pub(super) const EVENT: &str = "DSRUnavailable";
-const HEALTH_CHECK_PORT: u16 = 31_000;
+/// Among the lowest node ports, which the API server keeps for fixed requests. It may give any other to a port of the same Service.
+const HEALTH_CHECK_PORT: u16 = 30_010;
 /// Connections after which each of three nodes has had one, in all but one of ten million runs.
 const ENOUGH: usize = 100;
 
