@@ -4,6 +4,8 @@
 //! ends: the kernel goes on serving the VIPs until the next one is there. If none comes, the nftables tables stop marking packets.
 
 mod gateways;
+mod requests;
+mod responses;
 mod socket;
 mod tables;
 mod vlans;

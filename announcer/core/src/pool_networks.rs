@@ -7,7 +7,6 @@
 //! A rule for the source address would not do: answers are routed while their source is still the pod. Nothing here depends on a
 //! Service or on the owner, so every candidate is prepared before it takes over.
 
-pub mod messages;
 pub mod options;
 pub mod plan;
 pub(crate) mod planning;

@@ -7,6 +7,7 @@
 //! Our interfaces are in link groups of their own. No other interface is changed or deleted.
 
 use crate::net::addresses::rtnetlink_io_error;
+use crate::net::rtnetlink::rp_filter_option;
 use announcer_core::dhcp::leases::{DhcpLease, Leases};
 use announcer_core::dhcp::mac_translation::MacTranslations;
 use announcer_core::dhcp::plan::{ParentInterface, WantedLease};
@@ -15,9 +16,8 @@ use announcer_core::model::host_network::HostNetwork;
 use announcer_core::model::interface::{Interface, InterfaceName};
 use futures::TryStreamExt;
 use nix::net::if_::if_nametoindex;
-use rtnetlink::packet_core::{DefaultNla, NLA_F_NESTED};
 use rtnetlink::packet_route::link::{
-    AfSpecInet, AfSpecInet6, AfSpecUnspec, In6AddrGenMode, LinkAttribute, MacVlanMode,
+    AfSpecInet6, AfSpecUnspec, In6AddrGenMode, LinkAttribute, MacVlanMode,
 };
 use rtnetlink::{Handle, LinkMacVlan, LinkUnspec};
 use shared::clock::Clock;
@@ -317,7 +317,7 @@ impl Macvlans {
         // Over netlink, because /proc/sys is read-only in a pod. A kernel without IPv6 refuses the second.
         let no_link_local =
             AfSpecUnspec::Inet6(vec![AfSpecInet6::AddrGenMode(In6AddrGenMode::None)]);
-        for option in [rp_filter_option(spec.rp_filter), no_link_local] {
+        for option in [rp_filter_option(spec.rp_filter.into()), no_link_local] {
             let link = LinkUnspec::new_with_index(index)
                 .append_extra_attribute(LinkAttribute::AfSpecUnspec(vec![option]));
             if let Err(error) =
@@ -389,13 +389,6 @@ impl Macvlans {
         }
         by_parent
     }
-}
-
-/// Returns `IFLA_INET_CONF` with `IPV4_DEVCONF_RP_FILTER` alone; the library cannot send one value that is zero.
-fn rp_filter_option(value: u8) -> AfSpecUnspec {
-    let (length, rp_filter) = (8_u16.to_ne_bytes(), 8_u16.to_ne_bytes());
-    let attribute = [length.as_slice(), &rp_filter, &u32::from(value).to_ne_bytes()].concat();
-    AfSpecUnspec::Inet(vec![AfSpecInet::Other(DefaultNla::new(1 | NLA_F_NESTED, attribute))])
 }
 
 /// Without the permission to delete interfaces, none was created.

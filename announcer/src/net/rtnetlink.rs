@@ -15,9 +15,11 @@
 
 mod link_info;
 
+pub(crate) use link_info::rp_filter_option;
+
 use crate::net::addresses::is_peer_of_copy;
 use announcer_core::model::interface::{Interface, InterfaceName};
-use announcer_core::model::links::{KernelInterface, PortState};
+use announcer_core::model::links::{InterfaceKind, KernelInterface, PortState};
 use announcer_core::wire::netlink::{AttributeIter, RawMessage};
 use std::net::IpAddr;
 use types::address::{Family, MacAddress};
@@ -47,6 +49,23 @@ pub(crate) enum NetlinkEvent {
     DefaultRouteRemoved,
     /// Any other message.
     Other,
+}
+
+/// An interface with the settings that the networks of pools depend on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Link {
+    pub(crate) name: InterfaceName,
+    pub(crate) index: u32,
+    /// It is set up, with or without carrier.
+    pub(crate) is_up: bool,
+    /// It belongs to a bridge, bond or VRF.
+    pub(crate) has_master: bool,
+    /// Its link group.
+    pub(crate) group: u32,
+    /// For a VLAN, the index of its parent and its identifier.
+    pub(crate) vlan: Option<(u32, u16)>,
+    /// Its own `rp_filter`.
+    pub(crate) rp_filter: Option<u32>,
 }
 
 /// An address as the kernel reports it.
@@ -119,6 +138,25 @@ pub(crate) fn decode_message(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
         libc::RTM_NEWROUTE | libc::RTM_DELROUTE => decode_default_route(message),
         _ => Some(NetlinkEvent::Other),
     }
+}
+
+/// Decodes `message` if it describes an interface.
+pub(crate) fn decode_link(message: &RawMessage<'_>) -> Option<Link> {
+    let NetlinkEvent::InterfaceUpdated(link) = decode_message(message)? else { return None };
+    let (_, attributes) = message.body.split_first_chunk::<16>()?;
+    let vlan = match link.kind {
+        InterfaceKind::ChildOf(parent) => Some(parent).zip(link_info::decode_vlan_id(attributes)),
+        _ => None,
+    };
+    Some(Link {
+        name: link.interface.name,
+        index: link.interface.index,
+        is_up: link.is_up,
+        has_master: link.master.is_some(),
+        group: link_info::decode_group(attributes),
+        vlan,
+        rp_filter: link_info::decode_rp_filter(attributes),
+    })
 }
 
 fn decode_interface(message: &RawMessage<'_>) -> Option<NetlinkEvent> {

@@ -1,11 +1,11 @@
 //! Keeps the routing rules, routes and interface settings of the networks with a gateway.
 
+use crate::net::rtnetlink::Link;
+use crate::pool_networks::requests::Request;
+use crate::pool_networks::responses::{decode_foreign_gateway, decode_route, decode_rule};
 use crate::pool_networks::socket::RouteSocket;
 use crate::pool_networks::tables::GatewayTables;
 use announcer_core::model::interface::InterfaceName;
-use announcer_core::pool_networks::messages::{
-    Link, Request, decode_foreign_gateway, decode_route, decode_rule,
-};
 use announcer_core::pool_networks::plan::{GatewayNetwork, NetworkPlan, NetworkProblems};
 use announcer_core::pool_networks::routing::{
     KernelRouting, MAX_NETWORKS, Numbering, RP_FILTER_LOOSE, Route, RoutingRule,

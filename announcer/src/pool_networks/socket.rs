@@ -1,8 +1,9 @@
 //! An rtnetlink socket that sends one request at a time and reads its response.
 
+use crate::net::rtnetlink::{Link, decode_link};
+use crate::pool_networks::requests::Request;
 use announcer_core::model::interface::InterfaceName;
-use announcer_core::pool_networks::messages::{Link, Request, decode_link};
-use announcer_core::wire::netlink::{NLMSG_DONE, NLMSG_ERROR, RawMessages, errno};
+use announcer_core::wire::netlink::{NLMSG_DONE, NLMSG_ERROR, RawMessage, RawMessages, errno};
 use rtnetlink::sys::Socket;
 use rtnetlink::sys::protocols::NETLINK_ROUTE;
 use std::cell::Cell;
@@ -46,10 +47,10 @@ impl RouteSocket {
     pub(super) fn list<T>(
         &self,
         request: &Request,
-        decode: fn(&[u8]) -> Option<T>,
+        decode: fn(&RawMessage<'_>) -> Option<T>,
     ) -> io::Result<Vec<T>> {
         let mut objects: Vec<T> = Vec::new();
-        let result = self.exchange(request, |body| objects.extend(decode(body)));
+        let result = self.exchange(request, |message| objects.extend(decode(message)));
         ignore_errors(result, &NOT_FOUND)?;
         Ok(objects)
     }
@@ -58,7 +59,11 @@ impl RouteSocket {
         Ok(self.list(&Request::get_link(name), decode_link)?.pop())
     }
 
-    fn exchange(&self, request: &Request, mut on_object: impl FnMut(&[u8])) -> io::Result<()> {
+    fn exchange(
+        &self,
+        request: &Request,
+        mut on_object: impl FnMut(&RawMessage<'_>),
+    ) -> io::Result<()> {
         let sequence = self.sequence.get().wrapping_add(1);
         self.sequence.set(sequence);
         self.socket.send(&request.encode(sequence), 0)?;
@@ -71,7 +76,7 @@ impl RouteSocket {
                 if matches!(message.message_type, NLMSG_DONE | NLMSG_ERROR) {
                     return final_result(message.body);
                 }
-                on_object(message.body);
+                on_object(&message);
             }
         }
     }

@@ -1,9 +1,11 @@
 //! Creates and deletes VLAN interfaces. Ours are in link groups of their own; no other interface is changed or deleted.
 
+use crate::net::rtnetlink::decode_link;
+use crate::pool_networks::requests::Request;
+use crate::pool_networks::responses::decode_configured_address;
 use crate::pool_networks::socket::RouteSocket;
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::vlan::Vlan;
-use announcer_core::pool_networks::messages::{Request, decode_configured_address, decode_link};
 use announcer_core::pool_networks::plan::{NetworkPlan, VlanSource};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

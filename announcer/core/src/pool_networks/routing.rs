@@ -25,8 +25,8 @@ pub const MAX_NETWORKS: u32 = 7;
 pub const RP_FILTER_LOOSE: u32 = 2;
 
 /// Both rules come after those of Cilium (up to 112), and before those of Tailscale (5210).
-pub(super) const INTERFACE_RULE_PRIORITY: u32 = 2118;
-pub(super) const TABLE_RULE_PRIORITY: u32 = 2119;
+const INTERFACE_RULE_PRIORITY: u32 = 2118;
+const TABLE_RULE_PRIORITY: u32 = 2119;
 const MAIN_TABLE: u32 = 254;
 const FIRST_TABLE: u32 = 2_119_000_000;
 /// The metric of a route is this plus the former `rp_filter` of its interface, so that any later process can restore that.
@@ -35,8 +35,10 @@ const BASE_METRIC: u32 = 100;
 /// Some bits of the mark of a packet or connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Mark {
-    pub(super) value: u32,
-    pub(super) mask: u32,
+    /// The values of those bits.
+    pub value: u32,
+    /// Which bits they are.
+    pub mask: u32,
 }
 
 /// A routing rule for marked packets.
@@ -48,9 +50,18 @@ pub struct RoutingRule {
     pub interface: Option<InterfaceName>,
     /// The table to look up.
     pub table: u32,
-    pub(super) mark: Mark,
+    /// `fwmark`.
+    pub mark: Mark,
     /// `suppress_prefixlength 0`.
-    pub(super) skips_default_route: bool,
+    pub skips_default_route: bool,
+}
+
+impl RoutingRule {
+    /// Returns its priority.
+    #[must_use]
+    pub const fn priority(&self) -> u32 {
+        if self.interface.is_some() { INTERFACE_RULE_PRIORITY } else { TABLE_RULE_PRIORITY }
+    }
 }
 
 /// A route in the table of a network.
@@ -58,14 +69,20 @@ pub struct RoutingRule {
 pub struct Route {
     /// Its table.
     pub table: u32,
-    pub(super) target: RouteTarget,
-    pub(super) interface_index: u32,
-    pub(super) metric: u32,
+    /// Where it leads.
+    pub target: RouteTarget,
+    /// Index of its interface.
+    pub interface_index: u32,
+    /// Its metric.
+    pub metric: u32,
 }
 
+/// Where a route leads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum RouteTarget {
+pub enum RouteTarget {
+    /// To the hosts of this subnet, directly.
     Subnet(IpNet),
+    /// To all others, through this gateway.
     DefaultVia(IpAddr),
 }
 

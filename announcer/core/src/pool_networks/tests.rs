@@ -1,13 +1,11 @@
 use crate::model::hello::{GroupId, GroupName};
 use crate::model::interface::InterfaceName;
 use crate::model::vip_groups::{EligibleNodes, VipGroup, VipGroups};
-use crate::pool_networks::messages::{Request, decode_route, decode_rule};
 use crate::pool_networks::options::{parse_mark_mask, parse_vlans};
 use crate::pool_networks::plan::{GatewayNetwork, NetworkProblems};
 use crate::pool_networks::planning::give_up_unrouted;
 use crate::pool_networks::routing::{KernelRouting, Numbering};
 use crate::pool_networks::table::joined_ranges;
-use crate::wire::netlink::NLMSGHDR_LENGTH;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -101,20 +99,6 @@ fn eighth_network_displaces_no_other() {
     let seven = numbering("svc").assign(networks.iter().skip(1), &BTreeMap::new(), &kernel);
     assert_eq!(seven.len(), 7);
     assert_eq!(numbering("svc").assign(networks.iter(), &seven, &kernel), seven);
-}
-
-#[test]
-fn rules_and_routes_are_decoded_as_they_were_encoded() {
-    let kernel = kernel_with(&[("svc", 1, &network("eth0", "203.0.113.1/24,2001:db8::1/64"))]);
-    assert_eq!((kernel.rules.len(), kernel.routes.len()), (4, 4));
-    for rule in kernel.rules {
-        let message = Request::add_rule(&rule).encode(1);
-        assert_eq!(decode_rule(&message[NLMSGHDR_LENGTH..]), Some(rule));
-    }
-    for route in kernel.routes {
-        let message = Request::replace_route(&route).encode(1);
-        assert_eq!(decode_route(&message[NLMSGHDR_LENGTH..]), Some(route));
-    }
 }
 
 #[test]

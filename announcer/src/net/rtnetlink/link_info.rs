@@ -1,11 +1,13 @@
-//! Decodes what is particular to bonds, bridges, VLANs and their ports in a message about an interface.
+//! The settings in a message about an interface: its own, and those of bonds, bridges, VLANs and their ports.
 
 use announcer_core::model::links::{BondMonitor, InterfaceKind, PortState};
 use announcer_core::wire::netlink::AttributeIter;
+use rtnetlink::packet_core::{DefaultNla, Emitable, NLA_F_NESTED};
+use rtnetlink::packet_route::link::{AfSpecInet, AfSpecUnspec};
 use std::time::Duration;
 use types::address::MacAddress;
 
-// From linux/if_link.h, linux/if_bonding.h and linux/if_bridge.h.
+// From linux/if_link.h, linux/if_bonding.h, linux/if_bridge.h and linux/ip.h.
 const IFLA_BOND_MIIMON: u16 = 3;
 const IFLA_BOND_DOWNDELAY: u16 = 5;
 const IFLA_BOND_ARP_INTERVAL: u16 = 7;
@@ -14,6 +16,9 @@ const IFLA_BOND_SLAVE_STATE: u16 = 1;
 const IFLA_BOND_SLAVE_MII_STATUS: u16 = 2;
 const IFLA_BOND_SLAVE_PERM_HWADDR: u16 = 4;
 const IFLA_BRPORT_STATE: u16 = 1;
+const IFLA_VLAN_ID: u16 = 1;
+const IFLA_INET_CONF: u16 = 1;
+const IPV4_DEVCONF_RP_FILTER: u16 = 8;
 const BOND_STATE_BACKUP: u8 = 1;
 const BOND_LINK_DOWN: u8 = 2;
 const BOND_LINK_BACK: u8 = 3;
@@ -61,6 +66,35 @@ pub(super) fn decode_port(attributes: &[u8]) -> PortState {
 /// Returns the state of a port from a message of the family `AF_BRIDGE`, the only one that spanning tree causes.
 pub(super) fn decode_bridge_message(attributes: &[u8]) -> Option<PortState> {
     decode_bridge_port(find(attributes, libc::IFLA_PROTINFO)?)
+}
+
+/// Returns the link group of the interface with these attributes.
+pub(super) fn decode_group(attributes: &[u8]) -> u32 {
+    find_u32(attributes, libc::IFLA_GROUP).unwrap_or_default()
+}
+
+/// Returns the identifier of the VLAN with these attributes.
+pub(super) fn decode_vlan_id(attributes: &[u8]) -> Option<u16> {
+    let data = find(find(attributes, libc::IFLA_LINKINFO)?, libc::IFLA_INFO_DATA)?;
+    find(data, IFLA_VLAN_ID)?.first_chunk().map(|octets| u16::from_ne_bytes(*octets))
+}
+
+/// Returns `rp_filter` of the interface with these attributes.
+pub(super) fn decode_rp_filter(attributes: &[u8]) -> Option<u32> {
+    let ipv4 = find(find(attributes, libc::IFLA_AF_SPEC)?, u16::try_from(libc::AF_INET).ok()?)?;
+    // The kernel reports the settings as an array, which begins with setting 1.
+    let (settings, _) = find(ipv4, IFLA_INET_CONF)?.as_chunks::<4>();
+    settings.get(usize::from(IPV4_DEVCONF_RP_FILTER - 1)).map(|octets| u32::from_ne_bytes(*octets))
+}
+
+/// Returns the option that sets `rp_filter` without /proc/sys, which is read-only in a pod. The crate's own type for these settings
+/// leaves out those with the value 0.
+pub(crate) fn rp_filter_option(value: u32) -> AfSpecUnspec {
+    let setting = DefaultNla::new(IPV4_DEVCONF_RP_FILTER, value.to_ne_bytes().to_vec());
+    let mut settings = vec![0; setting.buffer_len()];
+    setting.emit(&mut settings);
+    let settings = DefaultNla::new(IFLA_INET_CONF | NLA_F_NESTED, settings);
+    AfSpecUnspec::Inet(vec![AfSpecInet::Other(settings)])
 }
 
 fn decode_bond_monitor(options: &[u8]) -> BondMonitor {
