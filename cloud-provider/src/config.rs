@@ -87,7 +87,7 @@ define_settings! {
         }
         CONTROL_PLANE_LEASES: Vec<ObjectKey> {
             variable: "KUBEVIP_CONTROL_PLANE_LEASES",
-            default: "kube-system/plndr-cp-lock", since: "0.3.0", parser: parse_leases,
+            default: "kube-system/plndr-cp-lock", parser: parse_leases,
             value_name: "LEASES",
             help: "Control-plane Leases of kube-vip, as NAMESPACE/NAME, comma-separated. The VIPs recorded on them are not assigned to Services.",
         }

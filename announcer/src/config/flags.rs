@@ -72,12 +72,12 @@ define_settings! {
         }
         ROLE: bool {
             flag: "role",
-            kind: Bool, default: "false", since: "0.3.0", parser: parse_go_bool,
+            kind: Bool, default: "false", parser: parse_go_bool,
             help: "For manifest rbac: print a Role and a RoleBinding instead of cluster-wide permissions. They apply to svc_namespace if it is set, else to the namespace of the pod.",
         }
         ROLE_BINDING: bool {
             flag: "rolebinding",
-            kind: Bool, default: "false", since: "0.3.0", parser: parse_go_bool,
+            kind: Bool, default: "false", parser: parse_go_bool,
             help: "For manifest rbac: bind the ClusterRole in one namespace only. That is svc_namespace if it is set, else the namespace of the pod.",
         }
     ];

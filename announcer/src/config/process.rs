@@ -38,13 +38,13 @@ define_settings! {
         }
         LOG_AS_JSON: bool {
             flag: "logFormat", variable: "vip_logformat",
-            default_description: "text, or json if LOG_FORMAT says so", since: "0.5.0", parser: parse_log_format,
+            default_description: "text, or json if LOG_FORMAT says so", parser: parse_log_format,
             value_name: "FORMAT",
             help: "Format of the log: text or json.",
         }
         LOG_TIMESTAMP_FORMAT: TimestampFormat {
             flag: "logTimestampFormat", variable: "vip_logtimestampformat",
-            default: "rfc3339", since: "0.5.0", parser: parse_timestamp_format,
+            default: "rfc3339", parser: parse_timestamp_format,
             value_name: "FORMAT",
             help: "Format of the time in the log: rfc3339, or unix-ms for milliseconds since 1970.",
         }

@@ -55,14 +55,14 @@ define_settings! {
         }
         FOLLOWED_CLASSES: BTreeSet<String> {
             flag: "lbClassesFromStatus", variable: "lb_classes_from_status",
-            since: "0.5.0", parser: |text| parse_list(text, parse_class),
+            parser: |text| parse_list(text, parse_class),
             value_name: "NAMES",
             help: "Classes of other controllers, comma-separated, whose Services are announced with the addresses in their status, if a pool admits them. Nothing is written to these Services.",
         }
         CONTROL_PLANE_NAMESPACES: BTreeSet<String> {
             flag: "controlPlaneServiceNamespaces", variable: "svc_control_plane_namespaces",
             default_description: "none; with cp_enable all if svc_leasename equals vip_leasename, except with tenant_isolation",
-            since: "0.5.0", parser: |text| parse_list(text, parse_namespace),
+            parser: |text| parse_list(text, parse_namespace),
             value_name: "NAMESPACES",
             help: "Namespaces, comma-separated, whose Services may ask for the control-plane address.",
         }
@@ -78,19 +78,19 @@ define_settings! {
         }
         TENANT_ISOLATION: bool {
             flag: "tenantIsolation", variable: "tenant_isolation",
-            kind: Bool, default: "false", since: "0.3.0", parser: parse_go_bool,
+            kind: Bool, default: "false", parser: parse_go_bool,
             help: "Isolate namespaces: announce only addresses from a namespace's own pool, and never share one across namespaces. A namespace needs allow-features-NAMESPACE in the ConfigMap to use DHCP, MAC addresses, interfaces, port mappings or egress. Set this for the cloud provider, too.",
         }
         // The names of the cloud provider, so that both programs can have the same variables.
         POOLS_NAMESPACE: String {
             flag: "poolsNamespace", variable: "KUBEVIP_NAMESPACE",
-            default: "kube-system", since: "0.3.0", parser: parse_text,
+            default: "kube-system", parser: parse_text,
             value_name: "NAMESPACE",
             help: "Namespace of the ConfigMap with the address pools and BGP peers.",
         }
         POOLS_CONFIG_MAP: String {
             flag: "poolsConfigMap", variable: "KUBEVIP_CONFIG_MAP",
-            default: "kubevip", since: "0.3.0", parser: parse_text,
+            default: "kubevip", parser: parse_text,
             value_name: "NAME",
             help: "Name of the ConfigMap with the address pools and BGP peers.",
         }

@@ -48,14 +48,12 @@ pub struct Setting {
     pub value_name: &'static str,
     /// Description for `--help` and the documentation.
     pub help: &'static str,
-    /// First version with this setting.
-    pub since: &'static str,
     /// Whether an empty variable means "none"; otherwise it counts as unset.
     pub empty_means_none: bool,
 }
 
 impl Setting {
-    /// What a definition does not name: a text without names and default, which exists since the first version.
+    /// What a definition does not name: a text without names and default.
     pub const EMPTY: Self = Self {
         flag: "",
         variable: "",
@@ -65,7 +63,6 @@ impl Setting {
         default: "",
         value_name: "VALUE",
         help: "",
-        since: "0.1.0",
         empty_means_none: false,
     };
 
@@ -199,7 +196,7 @@ macro_rules! define_settings {
         $(flag: $flag:expr,)? $(variable: $variable:expr,)?
         $(keys: $keys:expr,)? $(aliases: $aliases:expr,)?
         $(kind: $kind:ident,)? $(default: $default:expr,)? $(default_description: $prose:expr,)?
-        $(empty_means_none: $empty:expr,)? $(since: $since:expr,)? $(parser: $parser:expr,)?
+        $(empty_means_none: $empty:expr,)? $(parser: $parser:expr,)?
         $(value_name: $value_name:literal,)?
         help: $help:literal,
     }) => {
@@ -208,7 +205,7 @@ macro_rules! define_settings {
             $crate::define_settings!(@value $crate::settings::Setting {
                 $(flag: $flag,)? $(variable: $variable,)? $(keys: $keys,)? $(aliases: $aliases,)?
                 $(kind: $crate::settings::ValueKind::$kind,)? $(default: $default,)? $(default: $prose,)?
-                $(empty_means_none: $empty,)? $(since: $since,)? $(value_name: $value_name,)?
+                $(empty_means_none: $empty,)? $(value_name: $value_name,)?
                 help: $help,
                 ..$crate::settings::Setting::EMPTY
             } $(, $parser)?);
@@ -651,11 +648,10 @@ pub fn full_settings_markdown(settings: &[Setting]) -> String {
             keys_markdown(setting),
             setting.default.to_owned(),
             setting.help.to_owned(),
-            setting.since.to_owned(),
             code_list(setting.deprecated_names()),
         ]
     });
-    markdown_table(["flag", "variable", "key", "default", "meaning", "since", "old names"], rows)
+    markdown_table(["flag", "variable", "key", "default", "meaning", "old names"], rows)
 }
 
 /// Markdown table of the names of settings that are accepted without effect, with the feature of each.

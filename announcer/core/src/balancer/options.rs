@@ -13,61 +13,60 @@ define_settings! {
     pub const SETTINGS = [
         LOAD_BALANCERS {
             keys: &["loadBalancers"],
-            kind: Object, since: "0.2.0",
+            kind: Object,
             help: "List of load balancers. Their keys are in docs/reference/load-balancers.md.",
         }
         LB_ENABLE: bool {
             flag: "enableLoadBalancer", variable: "lb_enable",
-            kind: Bool, default: "false", since: "0.2.0", parser: parse_go_bool,
+            kind: Bool, default: "false", parser: parse_go_bool,
             help: "In a cluster: balance connections to the control-plane VIP over all ready API servers.",
         }
         LB_PORT {
             flag: "lbPort", variable: "lb_port", keys: &["lbPort", "loadBalancerPort"],
-            default_description: "6443 with lb_enable", since: "0.2.0",
+            default_description: "6443 with lb_enable",
             value_name: "PORT",
             help: "Port of the load balancer.",
         }
         LB_FORWARDING_METHOD {
             flag: "lbForwardingMethod", variable: "lb_fwdmethod",
             keys: &["lbForwardingMethod", "loadBalancerForwardingMethod"],
-            default: "local", since: "0.2.0",
+            default: "local",
             value_name: "METHOD",
             help: "Forwarding method for lb_enable: local or masquerade. Both proxy the connections. Other IPVS methods are accepted with a warning, and proxy too.",
         }
         LB_CHECK_INTERVAL {
             variable: "backend_health_check_interval", keys: &["backendHealthCheckInterval"],
-            default_description: "half a second", since: "0.2.0",
+            default_description: "half a second",
             value_name: "SECONDS",
             help: "With lb_enable: seconds between two health checks of an API server.",
         }
         LB_DRAIN_TIME: Option<Duration> {
             flag: "lbDrainTime", variable: "lb_drain_time",
-            default_description: "60s with lb_enable, else 0", since: "0.2.0",
+            default_description: "60s with lb_enable, else 0",
             parser: parse_optional_duration,
             value_name: "DURATION",
             help: "When a backend leaves or returns, rebalance long-lived connections by closing them gradually over this time. 0 leaves them open.",
         }
         LB_BACKENDS {
             flag: "lbBackends", variable: "lb_backends",
-            since: "0.2.0",
             value_name: "BACKENDS",
             help: "Backends of the first load balancer, address:port, comma-separated.",
         }
         LB_NAME: String {
             flag: "lbName", variable: "lb_name",
-            default_description: "its port", since: "0.2.0", parser: parse_name,
+            default_description: "its port", parser: parse_name,
             value_name: "NAME",
             help: "Name of the first load balancer.",
         }
         LB_TYPE: BalancerType {
             flag: "lbType", variable: "lb_type",
-            default: "tcp", since: "0.2.0", parser: parse_type,
+            default: "tcp", parser: parse_type,
             value_name: "TYPE",
             help: "Type of the first load balancer: tcp, udp, or http, which is served as tcp.",
         }
         LB_BIND_TO_VIP: bool {
             flag: "lbBindToVip", variable: "lb_bindtovip",
-            kind: Bool, default: "false", since: "0.2.0", parser: parse_go_bool,
+            kind: Bool, default: "false", parser: parse_go_bool,
             help: "Make the first load balancer listen on the VIP only.",
         }
     ];

@@ -11,63 +11,63 @@ define_settings! {
         METAL: bool {
             flag: "metal", variable: "vip_metal", keys: &["enableMetal"],
             aliases: &["packet", "vip_packet", "enablePacket"],
-            kind: Bool, default: "false", since: "0.2.0", parser: parse_go_bool,
+            kind: Bool, default: "false", parser: parse_go_bool,
             help: "Assign each VIP to its owner as a floating IP, through the Equinix Metal API. With BGP, read the peers from that API instead.",
         }
         METAL_URL: String {
             flag: "metalURL", variable: "vip_metal_url",
-            since: "0.2.0", parser: parse_url,
+            parser: parse_url,
             value_name: "URL",
             help: "Base URL of the Equinix Metal API. Required for --metal, unless the file of --provider-config has it.",
         }
         METAL_METADATA_URL: String {
             flag: "metalMetadataURL", variable: "vip_metal_metadata_url",
-            since: "0.2.0", parser: parse_url,
+            parser: parse_url,
             value_name: "URL",
             help: "URL of the metadata service that gives the ID of this device. If unset, the device is looked up by the node name.",
         }
         METAL_KEY {
             flag: "metalKey", variable: "PACKET_AUTH_TOKEN", keys: &["metalAPIKey", "packetAPIKey"],
             aliases: &["packetKey"],
-            kind: Secret, since: "0.2.0",
+            kind: Secret,
             value_name: "KEY",
             help: "Key of the Equinix Metal API.",
         }
         METAL_PROJECT: String {
             flag: "metalProject", variable: "vip_metalproject",
             aliases: &["packetProject", "vip_packetproject"],
-            since: "0.2.0", parser: parse_text,
+            parser: parse_text,
             value_name: "NAME",
             help: "Name of the Equinix Metal project. Needs a user API key.",
         }
         METAL_PROJECT_ID: String {
             flag: "metalProjectID", variable: "vip_metalprojectid",
             aliases: &["packetProjectID", "vip_packetprojectid"],
-            since: "0.2.0", parser: parse_text,
+            parser: parse_text,
             value_name: "ID",
             help: "ID of the Equinix Metal project; takes precedence over its name.",
         }
         PROVIDER_CONFIG: PathBuf {
             flag: "provider-config", variable: "provider_config", keys: &["providerConfig"],
-            since: "0.2.0", parser: parse_from_str,
+            parser: parse_from_str,
             value_name: "FILE",
             help: "JSON file with apiKey, projectID and base-url of Equinix Metal.",
         }
         CLOUD_API_FILE: PathBuf {
             flag: "cloudAPIFile", variable: "vip_cloud_api_file",
-            since: "0.2.0", parser: parse_from_str,
+            parser: parse_from_str,
             value_name: "FILE",
             help: "File that defines the API calls to move a floating IP.",
         }
         PROVIDER_ID: String {
             flag: "providerID", variable: "vip_provider_id",
-            default_description: "spec.providerID of the Node", since: "0.2.0", parser: parse_text,
+            default_description: "spec.providerID of the Node", parser: parse_text,
             value_name: "ID",
             help: "ID of this server in the cloud, for the API calls in vip_cloud_api_file.",
         }
         NOTIFY_COMMAND: PathBuf {
             flag: "notifyCommand", variable: "vip_notify_command",
-            since: "0.2.0", parser: parse_command,
+            parser: parse_command,
             value_name: "PROGRAM",
             help: "Program to run when this host gets or loses a VIP, with the arguments of keepalived's notify scripts.",
         }

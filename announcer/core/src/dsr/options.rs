@@ -8,7 +8,7 @@ define_settings! {
     pub const SETTINGS = [
         DSR: bool {
             flag: "servicesDSR", variable: "svc_dsr",
-            kind: Bool, default: "false", since: "0.3.0", parser: parse_go_bool,
+            kind: Bool, default: "false", parser: parse_go_bool,
             help: "Use direct server return (DSR) for all Services with externalTrafficPolicy Local. The owner of a VIP spreads connections over all nodes with ready pods, and pods see the client IP. The annotation kube-vip.io/dsr overrides this for one Service.",
         }
     ];

@@ -10,24 +10,24 @@ define_settings! {
     pub const SETTINGS = [
         POD_NETWORKS: String {
             variable: "egress_podcidr", keys: &["egressPodCidr"],
-            since: "0.3.0", parser: parse_text,
+            parser: parse_text,
             value_name: "CIDRS",
             help: "Pod CIDRs to exclude from egress SNAT, comma-separated. If unset, they are read from the Nodes.",
         }
         SERVICE_NETWORKS: String {
             variable: "egress_servicecidr", keys: &["egressServiceCidr"],
-            since: "0.3.0", parser: parse_text,
+            parser: parse_text,
             value_name: "CIDRS",
             help: "Service CIDRs to exclude from egress SNAT, comma-separated. If unset, they are read from the ServiceCIDR objects.",
         }
         ALWAYS_EXCLUDE_INTERNAL: bool {
             flag: "enableInternalSNAT", variable: "egress_enableinternalsnat", keys: &["enableInternalSNAT"],
-            kind: Bool, default: "false", since: "0.3.0", parser: parse_go_bool,
+            kind: Bool, default: "false", parser: parse_go_bool,
             help: "Exclude traffic inside the cluster from egress SNAT, even for Services with the annotation kube-vip.io/egress-no-internal-traffic. The name of this option suggests the opposite; it comes from the original kube-vip.",
         }
         CLEAN: bool {
             flag: "egressClean", variable: "egress_clean", keys: &["egressClean"], aliases: &["EGRESS_CLEAN"],
-            kind: Bool, default: "false", since: "0.3.0", parser: parse_go_bool,
+            kind: Bool, default: "false", parser: parse_go_bool,
             help: "At startup, remove the nftables tables for egress SNAT that the original kube-vip left behind.",
         }
     ];

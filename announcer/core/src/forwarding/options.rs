@@ -8,7 +8,7 @@ define_settings! {
     pub const SETTINGS = [
         KEEP_CONNECTIONS: bool {
             flag: "keepConnections", variable: "vip_keep_connections",
-            kind: Bool, default: "true", since: "0.2.0", parser: parse_go_bool,
+            kind: Bool, default: "true", parser: parse_go_bool,
             help: "Keep established TCP connections during a planned move of a Service VIP: the new owner forwards them to the previous one.",
         }
     ];

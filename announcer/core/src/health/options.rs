@@ -45,7 +45,7 @@ define_settings! {
         HEALTH_CHECK_PORTS: BTreeSet<u16> {
             flag: "controlPlaneHealthCheckPorts", variable: "control_plane_health_check_ports",
             keys: &["controlPlaneHealthCheck.ports"],
-            since: "0.5.0", parser: parse_ports,
+            parser: parse_ports,
             value_name: "PORTS",
             help: "Further TCP ports of the control plane on this node, comma-separated, such as 9345 for RKE2. The address leaves a node on which one is closed, if all are open on another.",
         }

@@ -11,12 +11,12 @@ define_settings! {
     pub const SETTINGS = [
         AVOID_LOST_NODES: bool {
             flag: "avoidLostNodes", variable: "svc_avoid_lost_nodes",
-            kind: Bool, default: "true", since: "0.4.0", parser: parse_go_bool,
+            kind: Bool, default: "true", parser: parse_go_bool,
             help: "Ping the other nodes, and send no new connections to the pods of one that stops answering. Applies to Services with externalTrafficPolicy Cluster, with kube-proxy in mode iptables or nftables.",
         }
         AVOID_LOST_BACKENDS: BTreeSet<ServiceKey> {
             flag: "avoidLostBackends", variable: "svc_avoid_lost_backends",
-            since: "0.5.0", parser: parse_services,
+            parser: parse_services,
             value_name: "SERVICES",
             help: "Services of ingress controllers, comma-separated, such as traefik/traefik. A new TCP connection from one of their pods to a pod on a lost node goes to another pod of the same Service.",
         }

@@ -12,13 +12,13 @@ define_settings! {
     pub const SETTINGS = [
         SERVICE_VLANS: BTreeSet<Vlan> {
             flag: "servicesVLANs", variable: "svc_vlans",
-            since: "0.4.0", parser: parse_vlans,
+            parser: parse_vlans,
             value_name: "VLANS",
             help: "VLANs that Services may name in the annotation kube-vip.io/serviceVLAN, comma-separated, such as eth0.200. kube-vip creates their interfaces.",
         }
         GATEWAY_MARK_MASK: u32 {
             flag: "gatewayMarkMask", variable: "gateway_mark_mask",
-            default: "0x1070", since: "0.4.0", parser: parse_mark_mask,
+            default: "0x1070", parser: parse_mark_mask,
             value_name: "MASK",
             help: "Four bits of the packet mark (fwmark) and of the conntrack mark, for routing return traffic to the gateway of a pool.",
         }

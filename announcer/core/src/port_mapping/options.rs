@@ -8,7 +8,7 @@ define_settings! {
     pub const SETTINGS = [
         ENABLE_UPNP: bool {
             flag: "enableUPNP", variable: "enable_upnp", aliases: &["enableUPNP"],
-            kind: Bool, default: "false", since: "0.2.0", parser: parse_go_bool,
+            kind: Bool, default: "false", parser: parse_go_bool,
             help: "Ask the NAT router to forward the ports of Services with the annotation kube-vip.io/forwardUPNP.",
         }
     ];

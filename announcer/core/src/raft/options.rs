@@ -11,34 +11,34 @@ define_settings! {
     pub const SETTINGS = [
         LOCAL_PEER {
             flag: "localPeer", variable: "vip_localpeer",
-            kind: Object, since: "0.2.0",
+            kind: Object,
             value_name: "PEER",
             help: "This host as a raft peer, written id:address:port. A file may use the keys id, address and port instead. With raft peers, kube-vip does not use Kubernetes.",
         }
         REMOTE_PEERS {
             flag: "remotePeers", variable: "vip_peers", aliases: &["vip_remotepeers"],
-            kind: Object, since: "0.2.0",
+            kind: Object,
             value_name: "PEERS",
             help: "The other raft peers, each as id:address:port, comma-separated; in a file also as a list.",
         }
         VIPS {
             keys: &["vips"],
-            kind: Object, since: "0.3.0",
+            kind: Object,
             help: "List of VIPs that each elect their own owner; use it instead of vip. Their keys are in docs/reference/standalone.md.",
         }
         SINGLE_NODE: bool {
             flag: "singleNode", variable: "vip_singlenode", aliases: &["s"],
-            kind: Bool, default: "false", since: "0.2.0", parser: parse_go_bool,
+            kind: Bool, default: "false", parser: parse_go_bool,
             help: "Own the VIP without peers and without Kubernetes. The environment variable is ignored unless a peer or a load balancer is configured.",
         }
         START_AS_LEADER: bool {
             flag: "startAsLeader", variable: "vip_startleader", aliases: &["l"],
-            kind: Bool, default: "false", since: "0.2.0", parser: parse_go_bool,
+            kind: Bool, default: "false", parser: parse_go_bool,
             help: "Prefer this peer when all start together; the others wait a second for it.",
         }
         DISABLE_VIP: bool {
             flag: "disableVIP", aliases: &["d"],
-            kind: Bool, default: "false", since: "0.2.0", parser: parse_go_bool,
+            kind: Bool, default: "false", parser: parse_go_bool,
             help: "Never own the VIP: only run the load balancers, and vote as a raft peer.",
         }
     ];

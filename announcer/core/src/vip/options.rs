@@ -48,7 +48,7 @@ define_settings! {
         }
         ARP_MAX_RATE: usize {
             flag: "arpMaxRate", variable: "vip_arp_max_rate",
-            default_description: "12, and 2 for each address that moves", since: "0.4.0", parser: parse_max_rate,
+            default_description: "12, and 2 for each address that moves", parser: parse_max_rate,
             value_name: "NUMBER",
             help: "Maximum number of ARP frames per second on an interface; at least 10. The same limit applies to NDP. For switches with ARP inspection or storm control.",
         }

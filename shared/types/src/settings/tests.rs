@@ -189,8 +189,8 @@ fn documentation_has_every_name() {
     let expected = "| `--arp` | `vip_arp` | `enableARP`, `gratuitousARP` |  | ARP |";
     assert!(row.contains(expected), "{row}");
     let row = full_settings_markdown(&SETTINGS[..2]);
-    assert!(row.contains("| `--arp` | `vip_arp` | `enableARP` |  |  | 0.1.0 |  |"), "{row}");
-    assert!(row.contains("| `--port` | `port` | `port` |  |  | 0.1.0 | `oldPort` |"), "{row}");
+    assert!(row.contains("| `--arp` | `vip_arp` | `enableARP` |  |  |  |"), "{row}");
+    assert!(row.contains("| `--port` | `port` | `port` |  |  | `oldPort` |"), "{row}");
 }
 
 #[test]
