@@ -13,6 +13,7 @@ VERSION=v$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
 PROGRAMS=(kube-vip kube-vip-cloud-provider)
 WORKLOADS=(statefulset/kube-vip-cloud-provider daemonset/kube-vip-ds)
 PLUGIN=$(type -P kubectl-vip || true)
+SUBNETS='' ENGINE=''
 
 step() { printf '\n== %s\n' "$*"; }
 
@@ -37,58 +38,113 @@ name_cluster() {
   kubectl get nodes --request-timeout=20s || die "cannot list the nodes of this cluster"
 }
 
-# A second installation beside another would answer for the same addresses.
+# A second installation beside another would answer for the same addresses. The original's DaemonSet has the name of ours, but not its label.
 check_other_installations() {
-  local workloads
-  workloads=$(kubectl get daemonsets,deployments --all-namespaces --no-headers \
-    --output 'custom-columns=:.kind,:.metadata.namespace,:.metadata.name,:.spec.template.spec.containers[0].image')
-  workloads=$(awk '$4 ~ /(^|\/)kube-vip(-cloud-provider|-iptables)?[:@]/ { print $1, $2 "/" $3 }' <<<"$workloads" |
-    grep -vx 'DaemonSet kube-system/kube-vip\(-cp\)\{0,1\}-ds' || true)
-  [[ -z $workloads ]] ||
-    die "${workloads//$'\n'/, }: installed in another way; see docs/guides/upgrade.md, or for the original docs/guides/migrate-from-kube-vip.md"
+  local workloads others
+  workloads=$(kubectl get daemonsets,deployments --all-namespaces --no-headers --output \
+    'custom-columns=:.kind,:.metadata.namespace,:.metadata.name,:.metadata.labels.app\.kubernetes\.io/part-of,:.spec.template.spec.containers[0].image')
+  others=$(awk '$5 ~ /(^|\/)kube-vip(-cloud-provider|-iptables)?[:@]/ { print $1, $2 "/" $3, $4 }' <<<"$workloads" |
+    grep -vx 'DaemonSet kube-system/kube-vip\(-cp\)\{0,1\}-ds kube-vip' | cut -d ' ' -f 1,2 || true)
+  [[ -z $others ]] ||
+    die "${others//$'\n'/, }: installed in another way; see docs/guides/upgrade.md, or for the original docs/guides/migrate-from-kube-vip.md"
+  if grep -q 'metallb[/-]\(speaker\|controller\)' <<<"$workloads"; then
+    die "MetalLB runs on this cluster; see docs/guides/migrate-from-metallb.md"
+  fi
 }
 
-# `kubectl apply` would remove the settings of a manifest that `kube-vip manifest` has printed, such as those of BGP.
+# `kubectl apply` would remove the settings of a kustomization, or of a manifest that `kube-vip manifest` has printed, such as those of BGP.
+# check_own_settings KIND NAME FILE
 check_own_settings() {
-  local settings='{{range (index .spec.template.spec.containers 0).env}}{{.name}}={{.value}}{{"\n"}}{{end}}' present applied lost
-  present=$(query daemonset/kube-vip-ds "$settings")
+  local settings='{{with .spec.template.spec}}' field present applied lost
+  for field in nodeSelector tolerations affinity; do settings+="{{with .$field}}$field={{.}}{{\"\\n\"}}{{end}}"; done
+  settings+='{{with index .containers 0}}'
+  for field in args envFrom resources; do settings+="{{with .$field}}$field={{.}}{{\"\\n\"}}{{end}}"; done
+  settings+='{{range .env}}{{.name}}={{.value}}{{"\n"}}{{end}}{{end}}{{end}}'
+  present=$(query "$1/$2" "$settings")
   [[ -n $present ]] || return 0
-  applied=$(kubectl apply --dry-run=server --filename manifests/announcer.yaml \
-    --output "go-template={{range .items}}{{if eq .kind \"DaemonSet\"}}$settings{{end}}{{end}}")
+  applied=$(kubectl apply --dry-run=server --filename "$3" --output "go-template={{range .items}}{{if eq .kind \"$1\"}}$settings{{end}}{{end}}")
   lost=$(grep -vxF -- "$applied" <<<"$present" | cut -d = -f 1 | xargs || true)
-  [[ -z $lost ]] || die "this would change your settings of the DaemonSet kube-vip-ds ($lost); upgrade it as docs/guides/upgrade.md says"
+  [[ -z $lost ]] || die "this would change your settings of the $1 $2 ($lost); upgrade it as docs/guides/upgrade.md says"
 }
 
 # shellcheck disable=SC2016 # variables of the template
 pool_keys() { query configmap/kubevip '{{range $key, $value := .data}}{{$key}}{{"\n"}}{{end}}' | sed -nE '/^(cidr|range|pool)-/p' | xargs; }
 
-# Kubernetes does not know the length of the prefix, so a node is asked if one is named.
-show_subnet() {
-  local addresses subnet='' ssh
+# Kubernetes does not know the length of the prefix, so a node is asked if one is named. Only its answer goes into SUBNETS.
+show_subnets() {
+  local addresses guess ssh
   addresses=$(kubectl get nodes --output 'jsonpath={.items[*].status.addresses[?(@.type=="InternalIP")].address}')
   echo "Addresses of the nodes: $addresses"
   if [[ -n $NODES ]]; then
     read -ra ssh <<<"${SSH:-ssh}"
-    subnet=$("${ssh[@]}" "${NODES##* }" ip route show proto kernel </dev/null |
+    SUBNETS=$("${ssh[@]}" "${NODES##* }" ip route show proto kernel </dev/null |
       awk -v nodes=" $addresses " '{ for (i = 2; i < NF; i++) if ($i == "src" && index(nodes, " " $(i + 1) " ")) print $1 }' | xargs) || true
   fi
-  if [[ -z $subnet ]]; then
-    subnet=$(tr ' ' '\n' <<<"$addresses" | sed -n 's/^\([0-9.]*\)\.[0-9]*$/\1.0\/24/p' | sort -u | xargs)
-    subnet=${subnet:+probably $subnet}
-  fi
-  [[ -z $subnet ]] || echo "Their subnet: $subnet"
+  guess=$(tr ' ' '\n' <<<"$addresses" | sed -n 's/^\([0-9.]*\)\.[0-9]*$/\1.0\/24/p' | sort -u | xargs)
+  [[ -z $SUBNETS$guess ]] || echo "Their subnet: ${SUBNETS:-probably $guess}"
+}
+
+# ipv4_number ADDRESS: fails if it is no IPv4 address.
+ipv4_number() {
+  local octet='(0|[1-9][0-9]?|1[0-9][0-9]|2[0-4][0-9]|25[0-5])'
+  [[ $1 =~ ^$octet\.$octet\.$octet\.$octet$ ]] || return 1
+  echo $(((BASH_REMATCH[1] << 24) + (BASH_REMATCH[2] << 16) + (BASH_REMATCH[3] << 8) + BASH_REMATCH[4]))
+}
+
+# is_in_subnets NUMBER
+is_in_subnets() {
+  local subnet network
+  for subnet in $SUBNETS; do
+    network=$(ipv4_number "${subnet%/*}") || continue
+    if (((network ^ $1) >> (32 - ${subnet#*/}) == 0)); then return 0; fi
+  done
+  return 1
+}
+
+# A second run would not correct a typing error in the range. So IPv4 is checked before the build, and later all by the plugin, if there is one.
+check_range() {
+  local form='[0-9a-fA-F.:]*[.:][0-9a-fA-F.:]*(/[0-9]+|-[0-9a-fA-F]*[.:][0-9a-fA-F.:]*)?' range=${RANGE// /} element first last
+  local no_range="RANGE=$RANGE is no range; write it like 192.168.0.200-192.168.0.220"
+  [[ $range =~ ^$form(,$form)*$ ]] || die "$no_range"
+  for element in ${range//,/ }; do
+    [[ $element != *:* ]] || continue
+    element=${element%/*}
+    first=$(ipv4_number "${element%-*}") || die "$no_range"
+    last=$(ipv4_number "${element#*-}") || die "$no_range"
+    ((first <= last)) || die "RANGE=$RANGE cannot be used: $element ends before it begins"
+    [[ $SUBNETS == */* ]] || continue
+    if ! is_in_subnets "$first" || ! is_in_subnets "$last"; then
+      die "RANGE=$RANGE is outside the nodes' subnet $SUBNETS, so no client would reach it. For other networks, see docs/getting-started/modes.md"
+    fi
+  done
+}
+
+# A node that is left out would keep its old image, or have none.
+check_nodes() {
+  local nodes named count
+  read -ra nodes <<<"$NODES"
+  named=$(printf '%s\n' "${nodes[@]}" | sort -u | grep -cv '^-' || true)
+  count=$(kubectl get nodes --selector kubernetes.io/os=linux --output name | wc -l | xargs)
+  ((named >= count)) || die "NODES names $named of the $count nodes; name all, in quotes and with spaces between them: NODES=\"root@n1 root@n2\""
+  manifests/load-images.sh --check "${nodes[@]}"
 }
 
 check_arguments() {
-  local element='[0-9a-fA-F.:]*[.:][0-9a-fA-F.:]*(/[0-9]+|-[0-9a-fA-F]*[.:][0-9a-fA-F.:]*)?'
-  if [[ -z $POOLS ]]; then
-    show_subnet
+  # An installation without pools in this ConfigMap has its addresses from elsewhere.
+  if [[ -z $POOLS && (-n $RANGE || -z $IS_UPGRADE) ]]; then
+    show_subnets
     [[ -n $RANGE ]] || die "nothing was changed. Choose addresses of that subnet that no host and no DHCP server uses, and add RANGE=FIRST-LAST"
-    [[ ${RANGE// /} =~ ^$element(,$element)*$ ]] || die "RANGE=$RANGE is no range; write it like 192.168.0.200-192.168.0.220"
+    check_range
   fi
   [[ -n $NODES$REGISTRY ]] || die 'say where the images go: NODES="root@n1 root@n2" for ssh to all nodes, or REGISTRY=registry.example.com/team'
   [[ -z $NODES || -z $REGISTRY ]] || die "NODES and REGISTRY are both set; give only one of them"
-  [[ -z $REGISTRY ]] || manifests/print.sh "$REGISTRY" >/dev/null
+  if [[ -n $REGISTRY ]]; then manifests/print.sh "$REGISTRY" >/dev/null; else check_nodes; fi
+}
+
+describe_upgrade() {
+  [[ -n $IS_UPGRADE ]] || return 0
+  echo "This is an upgrade to $VERSION. CHANGELOG.md says under \"Action needed\" what a new release asks of you."
+  [[ -z $(generation daemonset/kube-vip-cp-ds) ]] || echo "The DaemonSet kube-vip-cp-ds stays as it is; docs/guides/upgrade.md says how to upgrade it."
 }
 
 nodes_platform() {
@@ -103,62 +159,70 @@ nodes_platform() {
 
 own_platform() { uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/; s/armv[78].*/arm\/v7/; s/^/linux\//'; }
 
-build_with_rust() {
-  if [[ $1 == "$(own_platform)" ]]; then
-    make --no-print-directory images PLATFORM=native
-    BUILT=target/images PLUGIN=$PWD/target/release/kubectl-vip
-  else
-    make --no-print-directory toolchain images PLATFORM="$1"
-    BUILT=target/${1//\//-}/images
-  fi
+has_rust_and_buildah() {
+  local needed installed
+  needed=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
+  [[ $(uname) == Linux ]] || return 1
+  installed=$(cargo --version 2>/dev/null | cut -d ' ' -f 2) || return 1
+  printf '%s\n' "$needed" "$installed" | sort --version-sort --check=quiet && packaging/images.sh --check 2>/dev/null
 }
 
-# build_with_dockerfiles BUILDER PLATFORM
+# build_with_dockerfiles PLATFORM
 build_with_dockerfiles() {
-  local program file
+  local program file options=(--platform "$1" --build-arg "KUBE_VIP_IMAGE=$PREFIX/kube-vip:$VERSION")
+  # Older versions of podman take the nodes' platform for that of this machine.
+  [[ $ENGINE != podman ]] || options+=(--build-arg "BUILDPLATFORM=$(own_platform)")
   BUILT=target/images
   mkdir -p "$BUILT"
   for program in "${PROGRAMS[@]}"; do
     if [[ $program == kube-vip ]]; then file=Dockerfile.announcer; else file=Dockerfile.ccm; fi
-    "$1" build --platform "$2" --file "$file" --tag "$PREFIX/$program:$VERSION" --build-arg "KUBE_VIP_IMAGE=$PREFIX/kube-vip:$VERSION" .
+    "$ENGINE" build "${options[@]}" --file "$file" --tag "$PREFIX/$program:$VERSION" .
     rm -f "$BUILT/$program.tar"
-    "$1" save --output "$BUILT/$program.tar" "$PREFIX/$program:$VERSION"
+    "$ENGINE" save --output "$BUILT/$program.tar" "$PREFIX/$program:$VERSION"
   done
 }
 
+# For another platform Rust comes last, because it needs cross compilers from apt.
 build_images() {
   local platform
   platform=$(nodes_platform)
   step "Building the images for $platform"
-  if [[ $(uname) == Linux ]] && has cargo && packaging/images.sh --check 2>/dev/null; then
-    build_with_rust "$platform"
-  elif has docker; then
-    build_with_dockerfiles docker "$platform"
-  elif has podman; then
-    build_with_dockerfiles podman "$platform"
+  if [[ $platform == "$(own_platform)" ]] && has_rust_and_buildah; then
+    make --no-print-directory images PLATFORM=native
+    BUILT=target/images PLUGIN=$PWD/target/release/kubectl-vip
+  elif has docker || has podman; then
+    if has docker; then ENGINE=docker; else ENGINE=podman; fi
+    build_with_dockerfiles "$platform"
+  elif has_rust_and_buildah; then
+    make --no-print-directory toolchain images PLATFORM="$platform"
+    BUILT=target/${platform//\//-}/images
   else
-    die "cannot build the images: install Docker or podman, or on Linux Rust and buildah"
+    die "cannot build the images: install Docker or podman, or on Linux the Rust of the README and buildah"
   fi
 }
 
 # push PROGRAM: prints the digest that the registry has for its image.
 push() {
   local name=$PREFIX/$1:$VERSION archive=$BUILT/$1.tar tool loaded
-  tool=$(PATH=$PATH:$(tests/setup.sh path 2>/dev/null) type -P buildah podman docker | head -n 1) || true
+  tool=$(PATH=$PATH:$(tests/setup.sh path 2>/dev/null) type -P "${ENGINE:-buildah}" docker podman | head -n 1) || true
   case ${tool##*/} in
-    docker)
-      loaded=$(docker load --input "$archive" | sed -n 's/^Loaded image: //p')
-      docker tag "$loaded" "$name"
-      docker push "$name" | tee /dev/stderr | grep -o 'sha256:[0-9a-f]*' | tail -n 1
-      ;;
-    '') die "cannot push the images: install buildah, podman or Docker" ;;
-    *)
+    buildah)
       # With a storage of its own, so that nothing of the user's is touched.
       set -- "$tool" --root "$WORK/storage" --runroot "$WORK/run" --storage-driver vfs
-      loaded=$("$@" pull --quiet --signature-policy "$WORK/policy.json" "docker-archive:$archive")
+      loaded=$("$@" pull --quiet --signature-policy "$WORK/policy.json" "docker-archive:$archive") || return
       "$@" push --quiet --signature-policy "$WORK/policy.json" --digestfile "$WORK/digest" "$loaded" "docker://$name" >&2 || return
       cat "$WORK/digest"
       ;;
+    docker | podman)
+      loaded=$("$tool" load --input "$archive" | sed -n 's/^Loaded image[(s)]*: //p') || return
+      "$tool" tag "$loaded" "$name" || return
+      if [[ $tool == */docker ]]; then
+        docker push "$name" | tee /dev/stderr | grep -o 'sha256:[0-9a-f]*' | tail -n 1
+      else
+        podman push --digestfile "$WORK/digest" "$name" >&2 && cat "$WORK/digest"
+      fi
+      ;;
+    *) die "cannot push the images: install buildah, podman or Docker" ;;
   esac
 }
 
@@ -175,15 +239,14 @@ deliver_images() {
   step "Pushing the images to $PREFIX"
   echo '{"default": [{"type": "insecureAcceptAnything"}]}' >"$WORK/policy.json" # images that were made a moment ago
   for program in "${PROGRAMS[@]}"; do
-    digest=$(push "$program") || die "cannot push $program; log in to the registry first"
+    digest=$(push "$program") || die "cannot push $program to $PREFIX; check that name, and that you are logged in"
     # Nodes do not pull a tag again that they have.
     sed -i.before "s#/$program:$VERSION\"#/$program:$VERSION@$digest\"#" "$WORK/manifests.yaml"
   done
 }
 
-# A second run would not correct a typing error, so the pool is checked before it is created.
-check_range() {
-  [[ -z $POOLS && -n $PLUGIN ]] || return 0
+check_pool_with_plugin() {
+  [[ -z $POOLS && -n $RANGE && -n $PLUGIN ]] || return 0
   in_system create configmap kubevip --from-literal "range-global=$RANGE" --dry-run=client --output yaml >"$WORK/pools.yaml"
   "$PLUGIN" check -f "$WORK/pools.yaml" >"$WORK/check.txt" 2>&1 || die "RANGE=$RANGE cannot be used: $(cat "$WORK/check.txt")"
 }
@@ -205,6 +268,8 @@ apply_manifests() {
 create_pool() {
   if [[ -n $POOLS ]]; then
     echo "The ConfigMap kubevip keeps its pools ($POOLS)${RANGE:+, so RANGE is not used}. To change them: kubectl -n kube-system edit configmap kubevip"
+  elif [[ -z $RANGE ]]; then
+    echo "The ConfigMap kubevip has no pools, and gets none."
   elif [[ -n $(query configmap/kubevip '{{.metadata.name}}') ]]; then
     in_system patch configmap kubevip --type merge --patch "{\"data\": {\"range-global\": \"$RANGE\"}}"
   else
@@ -238,15 +303,18 @@ show_status() {
 
 name_cluster
 check_other_installations
-check_own_settings
+check_own_settings DaemonSet kube-vip-ds manifests/announcer.yaml
+check_own_settings StatefulSet kube-vip-cloud-provider manifests/cloud-provider.yaml
 POOLS=$(pool_keys)
+IS_UPGRADE=$(generation "${WORKLOADS[0]}")
 check_arguments
+describe_upgrade
 PREFIX=$(tr '[:upper:]' '[:lower:]' <<<"${REGISTRY:-localhost}")
 PREFIX=${PREFIX%/}
 WORK=$(mktemp -d)
 trap 'chmod -R u+w "$WORK" && rm -rf "$WORK"' EXIT
 [[ -n $BUILT ]] || build_images
-check_range
+check_pool_with_plugin
 deliver_images
 apply_manifests
 create_pool

@@ -7,6 +7,8 @@
 # pinned, and nothing could pull these again. k3s has a containerd of its own, and imports what lies in its folder of images each time it
 # starts; so --k3s works also before k3s is installed.
 #
+# With --check it only tries whether the containerd of each node answers.
+#
 # People run this on a Mac, too: it needs no jq, and nothing newer than bash 3.2.
 set -euo pipefail
 
@@ -153,11 +155,18 @@ warn_of_old_containerd() {
   esac
 }
 
-K3S='' SUDO='' IMAGES=() NODES=()
+# check_containerd NODE
+check_containerd() {
+  node_ctr "$1" version </dev/null >/dev/null ||
+    die "$1: cannot run \"${K3S:+k3s }ctr\" there. Check the name of the node; k3s needs --k3s, and another user than root --sudo"
+}
+
+K3S='' SUDO='' CHECK='' IMAGES=() NODES=()
 for argument; do
   case $argument in
     --k3s) K3S=yes ;;
     --sudo) SUDO=yes ;;
+    --check) CHECK=yes ;;
     -h | --help)
       usage
       exit
@@ -171,6 +180,10 @@ for argument; do
   esac
 done
 ((${#NODES[@]} > 0)) || { usage >&2; exit 2; }
+if [[ -n $CHECK ]]; then
+  for node in "${NODES[@]}"; do check_containerd "$node"; done
+  exit
+fi
 ((${#IMAGES[@]} > 0)) || IMAGES=("$BUILT"/kube-vip.tar "$BUILT"/kube-vip-cloud-provider.tar)
 for image in "${IMAGES[@]}"; do check_archive "$image"; done
 for node in "${NODES[@]}"; do check_processor "$node"; done

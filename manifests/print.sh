@@ -13,6 +13,10 @@ case $#:$registry in
     echo "print.sh: \"$1\" is no registry; write it like registry.example.com:5000/team, without https://" >&2
     exit 2
     ;;
+  1:*/*:*)
+    echo "print.sh: \"$1\" is the name of an image; give only the part before /kube-vip" >&2
+    exit 2
+    ;;
   1:[!-]*) ;;
   *)
     sed -n '2,4s/^# //p' print.sh >&2

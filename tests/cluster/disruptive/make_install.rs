@@ -15,10 +15,10 @@ use tokio::process::Command;
 const RANGE: &str = "198.18.0.170-198.18.0.171";
 
 /// Returns whether it has succeeded, and all that it has printed.
-async fn make_install(range: &str) -> Result<(bool, String)> {
+async fn make_install(range: &str, nodes: &[&str]) -> Result<(bool, String)> {
     let images = env::var_os("KUBE_VIP_IMAGES").unwrap_or(root().join("target/test/images").into());
     let mut make = Command::new("make");
-    make.args(["install", &format!("RANGE={range}"), &format!("NODES={}", NODES.join(" "))]);
+    make.args(["install", &format!("RANGE={range}"), &format!("NODES={}", nodes.join(" "))]);
     make.current_dir(root()).env("BUILT", images).env_remove("REGISTRY");
     // As if it were typed, not as a part of `make test-extended`.
     make.env_remove("MAKELEVEL").env_remove("MAKEFLAGS");
@@ -28,8 +28,8 @@ async fn make_install(range: &str) -> Result<(bool, String)> {
     Ok((ended.status.success(), format!("{}{}", ended.stdout, ended.stderr)))
 }
 
-async fn assert_stops(range: &str, expected: &str) -> Result<()> {
-    let (has_succeeded, printed) = make_install(range).await?;
+async fn assert_stops(range: &str, nodes: &[&str], expected: &str) -> Result<()> {
+    let (has_succeeded, printed) = make_install(range, nodes).await?;
     ensure!(!has_succeeded && printed.starts_with("Cluster: "), "{printed}");
     ensure!(printed.contains(expected) && !printed.contains("== "), "{printed}");
     Ok(())
@@ -39,12 +39,16 @@ async fn assert_stops(range: &str, expected: &str) -> Result<()> {
 async fn first_run_installs_and_second_run_upgrades_without_changing_the_pool() -> Result<()> {
     let cluster = Cluster::without_programs().await?;
     let _pools = cluster.without_pools().await?;
-    assert_stops("", "Their subnet: 198.18.0.0/24").await?;
-    assert_stops("198.18.0.170..171x", "is no range").await?;
-    assert_stops("198.18.0.171-198.18.0.170", "cannot be used").await?;
+    assert_stops("", &NODES, "Their subnet: 198.18.0.0/24").await?;
+    assert_stops("198.18.0.170..171x", &NODES, "is no range").await?;
+    assert_stops("198.18.0.170-198.18.171", &NODES, "is no range").await?;
+    assert_stops("198.18.0.171-198.18.0.170", &NODES, "cannot be used").await?;
+    assert_stops("192.168.0.200-192.168.0.220", &NODES, "outside the nodes' subnet").await?;
+    assert_stops(RANGE, &["n1", "n2"], "names 2 of the 3 nodes").await?;
+    assert_stops(RANGE, &["n1", "m2", "n3"], "m2: cannot run").await?;
     assert_eq!(cluster.pools().await?, None);
 
-    let (has_succeeded, printed) = make_install(RANGE).await?;
+    let (has_succeeded, printed) = make_install(RANGE, &NODES).await?;
     ensure!(has_succeeded && printed.contains("== kubectl vip status"), "{printed}");
     let workspace = Workspace::with_backend(&cluster, "installed").await?;
     let service = workspace.expose("web").await?;
@@ -53,7 +57,7 @@ async fn first_run_installs_and_second_run_upgrades_without_changing_the_pool() 
     ensure!(page.starts_with(GREETING), "{page}");
 
     let first_pod = cluster.announcer_pod("n1").await?.metadata.uid;
-    let (has_succeeded, printed) = make_install("198.18.0.180-198.18.0.181").await?;
+    let (has_succeeded, printed) = make_install("198.18.0.180-198.18.0.181", &NODES).await?;
     ensure!(has_succeeded && printed.contains("RANGE is not used"), "{printed}");
     ensure!(printed.contains("198.18.0.170"), "the status lacks the Service: {printed}");
     assert_ne!(cluster.announcer_pod("n1").await?.metadata.uid, first_pod);
@@ -63,6 +67,8 @@ async fn first_run_installs_and_second_run_upgrades_without_changing_the_pool() 
 
     let set = format!("daemonset/{ANNOUNCER}");
     output(kubectl(&["-n", SYSTEM, "set", "env", &set, "vip_leaseduration=15"])).await?;
-    assert_stops("", "would change your settings of the DaemonSet kube-vip-ds (vip_leaseduration)")
-        .await
+    output(kubectl(&["-n", SYSTEM, "set", "resources", &set, "--limits=memory=256Mi"])).await?;
+    let lost =
+        "would change your settings of the DaemonSet kube-vip-ds (resources vip_leaseduration)";
+    assert_stops("", &NODES, lost).await
 }
