@@ -9,9 +9,9 @@ use crate::daemon::Daemon;
 use crate::instance_lock::InstanceLock;
 use crate::reload::{self, ConfigSources};
 use crate::{
-    address_probes, admin, balancer, bgp, cloud, cluster, dhcp, dns, dsr, egress, election,
-    free_memory, health, leases, lost_nodes, pool_networks, port_mapping, raft, restart_check,
-    routing_table, standalone, subnets, vip,
+    address_probes, admin, balancer, bgp, cloud, cluster, dhcp, dns, dsr, egress, election, health,
+    leases, lost_nodes, pool_networks, port_mapping, raft, restart_check, routing_table,
+    standalone, subnets, vip,
 };
 use anyhow::Context as _;
 use shared::signals;
@@ -67,7 +67,7 @@ fn start_features(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> 
     port_mapping::start(context, daemon);
     balancer::start(context, daemon)?;
     cloud::start(context, daemon)?;
-    free_memory::start(daemon);
+    daemon.spawn("free memory", shared::free_memory::return_periodically());
     // Last: it serves what the others have registered.
     admin::start(context, daemon, election_requests_tx)
 }

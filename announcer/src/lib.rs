@@ -12,7 +12,6 @@ pub mod app;
 pub mod context;
 pub mod controller;
 pub mod daemon;
-mod free_memory;
 pub mod heartbeat;
 pub mod instance_lock;
 

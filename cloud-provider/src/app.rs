@@ -12,7 +12,7 @@ use shared::events::EventRecorder;
 use shared::http_admin::Handlers;
 use shared::leader_election::{LeaderElection, Leadership};
 use shared::tasks::AbortOnDrop;
-use shared::{http_admin, kube_client, signals};
+use shared::{free_memory, http_admin, kube_client, signals};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -43,6 +43,7 @@ pub async fn run(config: Config, host: &str) -> anyhow::Result<()> {
     let (recorder, event_writer) =
         EventRecorder::new(client.clone(), "kube-vip-cloud-provider", host, metrics.events.clone());
     let _event_writer = AbortOnDrop::spawn("Event writer", event_writer);
+    let _free_memory = AbortOnDrop::spawn("free memory", free_memory::return_periodically());
     let (resign_tx, resign_rx) = watch::channel(false);
     let (leadership_rx, mut election) = start_election(&config, client.clone(), clock, resign_rx);
     let _health = AbortOnDrop::spawn(

@@ -8,6 +8,7 @@ pub mod clock;
 pub mod cloud_client;
 pub mod convert;
 pub mod events;
+pub mod free_memory;
 pub mod http_admin;
 pub mod kube_client;
 pub mod leader_election;

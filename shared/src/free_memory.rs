@@ -5,18 +5,16 @@
 
 #![allow(unsafe_code, reason = "nix does not wrap malloc_trim")]
 
-use crate::daemon::Daemon;
 use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(30);
 
-pub(crate) fn start(daemon: &mut Daemon) {
-    daemon.spawn("free memory", async {
-        loop {
-            tokio::time::sleep(INTERVAL).await;
-            return_to_kernel();
-        }
-    });
+/// Returns it twice a minute, and never ends.
+pub async fn return_periodically() {
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        return_to_kernel();
+    }
 }
 
 fn return_to_kernel() {
