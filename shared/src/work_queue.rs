@@ -157,6 +157,7 @@ impl<C: VersionedPatch> PatchQueue<C> {
     pub async fn next(&mut self) -> PatchOutcome<C> {
         loop {
             let next_due = self.send_due(Instant::now());
+            let next_cleanup = self.forget_expired_writes();
             tokio::select! {
                 Some(outcome) = self.in_flight.next() => {
                     self.handle_outcome(&outcome);
@@ -164,8 +165,16 @@ impl<C: VersionedPatch> PatchQueue<C> {
                 }
                 Some(()) = self.undo_reports.next() => {}
                 () = clock::sleep_until(next_due) => {}
+                () = clock::sleep_until(next_cleanup) => {}
             }
         }
+    }
+
+    /// Returns the time at which to call again. After a burst of writes, there may be no further one for weeks.
+    fn forget_expired_writes(&mut self) -> Option<Instant> {
+        let clock = self.writer.clock();
+        self.undone.forget_expired(clock.now());
+        self.undone.next_cleanup().map(|time| clock.instant(time))
     }
 
     /// Sends due patches up to the limit. Returns the time at which to call again.

@@ -22,22 +22,33 @@ const FORGET_AFTER: Duration = Duration::from_secs(30);
 /// Delayed repeats from one report to the next: half an hour, because the API server deletes Events after an hour.
 const REPEATS_PER_REPORT: u32 = 30;
 
-/// The fields of a write and their values. Only hashes are kept, because a status may have thousands of ports.
+/// The fields of a write and their values, ordered by field. Only hashes are kept, because a status may have thousands of ports.
+/// For so few fields a map would take several times the memory of this list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct WrittenFields(BTreeMap<u64, u64>);
+pub struct WrittenFields(Vec<(u64, u64)>);
 
 impl WrittenFields {
     /// Adds the field `name`.
     pub fn insert(&mut self, name: &str, value: impl Hash) {
-        self.0.insert(hash(name), hash(value));
+        self.set(hash(name), hash(value));
+    }
+
+    fn set(&mut self, name: u64, value: u64) {
+        self.0.retain(|(known, _)| *known != name);
+        self.0.push((name, value));
+        self.0.sort_unstable();
+    }
+
+    fn value_of(&self, name: u64) -> Option<u64> {
+        self.0.iter().find(|(known, _)| *known == name).map(|(_, value)| *value)
     }
 
     fn repeats(&self, earlier: &Self) -> bool {
-        self.0.iter().all(|(name, value)| earlier.0.get(name) == Some(value))
+        self.0.iter().all(|(name, value)| earlier.value_of(*name) == Some(*value))
     }
 
     fn changes_a_value_of(&self, earlier: &Self) -> bool {
-        self.0.iter().any(|(name, value)| earlier.0.get(name).is_some_and(|old| old != value))
+        self.0.iter().any(|(name, value)| earlier.value_of(*name).is_some_and(|old| old != *value))
     }
 }
 
@@ -108,10 +119,7 @@ impl<K: Ord + Clone> UndoneWrites<K> {
 
     /// Records a write that the API server has accepted.
     pub fn record(&mut self, key: &K, fields: WrittenFields, now: Time) {
-        if self.next_cleanup <= now {
-            self.histories.retain(|_, history| now < history.expires_at);
-            self.next_cleanup = now + FORGET_AFTER;
-        }
+        self.forget_expired(now);
         let history = self.histories.entry(key.clone()).or_default();
         if history.expires_at <= now || fields.changes_a_value_of(&history.fields) {
             *history = WriteHistory::default();
@@ -121,8 +129,23 @@ impl<K: Ord + Clone> UndoneWrites<K> {
         if fields.repeats(&history.fields) {
             history.repeats = history.repeats.saturating_add(1);
         } else {
-            history.fields.0.extend(fields.0);
+            for (name, value) in fields.0 {
+                history.fields.set(name, value);
+            }
         }
+    }
+
+    /// Frees the memory of the writes that have expired, if [`Self::next_cleanup`] has come.
+    pub fn forget_expired(&mut self, now: Time) {
+        if self.next_cleanup <= now {
+            self.histories.retain(|_, history| now < history.expires_at);
+            self.next_cleanup = now + FORGET_AFTER;
+        }
+    }
+
+    /// Returns when to call [`Self::forget_expired`]; `None` if no write is remembered.
+    pub fn next_cleanup(&self) -> Option<Time> {
+        if self.histories.is_empty() { None } else { Some(self.next_cleanup) }
     }
 
     /// Forgets the writes of an object, because the next one has a cause of its own.

@@ -370,6 +370,17 @@ async fn undone_patch_waits_a_minute_and_holds_up_no_other() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn last_writes_are_forgotten_although_no_other_follows() {
+    let (mut queue, mut server) = leader_queue();
+    repaint(&mut queue, &mut server, 1).await;
+    assert!(queue.undone.next_cleanup().is_some());
+
+    assert!(timeout(Duration::from_secs(61), queue.next()).await.is_err());
+
+    assert_eq!(queue.undone.next_cleanup(), None);
+}
+
+#[tokio::test(start_paused = true)]
 async fn undone_patch_gets_an_event_with_the_other_field_managers() {
     let (client, mut reports) = mock_client();
     let (recorder, event_writer) =
