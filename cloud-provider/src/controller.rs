@@ -451,7 +451,7 @@ impl<'a> Term<'a> {
 #[derive(Debug, Clone)]
 pub struct AddressPatch {
     /// The changes to write.
-    pub write: ServiceWrite,
+    pub write: Box<ServiceWrite>,
     /// When the change that caused the write was received.
     pub changed_at: Time,
 }

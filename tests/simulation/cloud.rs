@@ -401,7 +401,7 @@ impl World {
             } else {
                 20
             });
-            self.plan(longest, SimEvent::Written(key, Box::new(write)));
+            self.plan(longest, SimEvent::Written(key, write));
         }
         if let Some(request) = request {
             self.send(id, RequestId::default(), &request, SimEvent::KillProvider(id));

@@ -243,7 +243,7 @@ fn without_ready(mut plan: Plan, planner: &Planner) -> Plan {
             conditions.set_ready(None);
             update
                 .conditions
-                .take_if(|conditions| *conditions == known.cloned().unwrap_or_default());
+                .take_if(|conditions| **conditions == known.cloned().unwrap_or_default());
         }
         *update != StatusUpdate { version: update.version.clone(), ..StatusUpdate::default() }
     });

@@ -411,8 +411,9 @@ pub struct StatusUpdate {
     pub version: ResourceVersion,
     /// New value of `status.loadBalancer.ingress`; `None`: unchanged.
     pub ingress: Option<Vec<Ingress>>,
-    /// New value of `status.conditions`; `None`: unchanged.
-    pub conditions: Option<StatusConditions>,
+    /// New value of `status.conditions`; `None`: unchanged. Boxed because the maps of a plan and of the queue of patches are
+    /// half empty, and may have an update for every Service.
+    pub conditions: Option<Box<StatusConditions>>,
     /// New value of the announcing node; `None`: unchanged or not known here.
     pub vip_host: Option<VipHost>,
     /// New values of the annotations of features.

@@ -59,7 +59,7 @@ impl IpamState {
     /// Plans a fencing update of the Service.
     pub(crate) fn plan_fencing_update(&mut self, key: &ServiceKey) {
         let Some(record) = self.records.get(key) else { return };
-        self.plan.writes.insert(key.clone(), ServiceWrite::fence(&record.service));
+        self.plan.writes.insert(key.clone(), Box::new(ServiceWrite::fence(&record.service)));
         self.changed.insert(key.clone());
     }
 

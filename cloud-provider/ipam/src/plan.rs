@@ -12,9 +12,9 @@ use types::kubernetes::ServiceKey;
 /// safely, and a lost one is not forgotten.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Plan {
-    /// The write that each Service needs.
+    /// The write that each Service needs. Boxed because it is large, and half the slots of a map are empty.
     #[serde(with = "types::serde_map_as_pairs")]
-    pub writes: BTreeMap<ServiceKey, ServiceWrite>,
+    pub writes: BTreeMap<ServiceKey, Box<ServiceWrite>>,
     /// Why a Service gets no address.
     #[serde(with = "types::serde_map_as_pairs")]
     pub refusals: BTreeMap<ServiceKey, Refusal>,

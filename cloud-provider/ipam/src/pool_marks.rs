@@ -20,8 +20,11 @@ impl IpamState {
         if edit == Edit::Keep {
             return;
         }
-        let write =
-            self.plan.writes.entry(key.clone()).or_insert_with(|| ServiceWrite::unchanged(service));
+        let write = self
+            .plan
+            .writes
+            .entry(key.clone())
+            .or_insert_with(|| Box::new(ServiceWrite::unchanged(service)));
         // A fencing update changes nothing else. The Service is reconciled again after it.
         if !matches!(write.fence, Edit::Set(_)) {
             write.pool_mark = edit;

@@ -285,7 +285,8 @@ impl IpamState {
         let accepted =
             services_without_address.iter().filter(|key| !plan.refusals.contains_key(*key));
         let pending = accepted.filter_map(|key| {
-            let from_pool = plan.writes.get(key).and_then(pending_assignment_message);
+            let from_pool =
+                plan.writes.get(key).and_then(|write| pending_assignment_message(write));
             let on_nodes = self.node_ports.members.contains_key(key).then_some(PENDING_NODES);
             let other = on_nodes.or(has_cloud.then_some(PENDING_RESERVATION));
             let message = from_pool.or(other.map(str::to_owned))?;

@@ -324,7 +324,7 @@ impl IpamState {
             ServiceDecision::Write(write, addresses) => {
                 self.mark_new(key, &addresses);
                 self.mark_owned(key, &addresses);
-                self.plan.writes.insert(key.clone(), write);
+                self.plan.writes.insert(key.clone(), Box::new(write));
                 addresses
             }
         };

@@ -29,7 +29,7 @@ pub(super) struct Writes {
 
 #[derive(Debug)]
 struct Entry {
-    write: ServiceWrite,
+    write: Box<ServiceWrite>,
     /// How far the watch of Services had come when it was decided.
     position: usize,
     stage: Stage,
@@ -44,7 +44,7 @@ enum Stage {
 
 #[derive(Debug)]
 struct UnderWay {
-    write: ServiceWrite,
+    write: Box<ServiceWrite>,
     failures: u32,
     serial: u64,
 }
@@ -53,7 +53,7 @@ struct UnderWay {
 #[derive(Debug, Clone)]
 pub(super) struct Sending {
     pub(super) key: ServiceKey,
-    pub(super) write: ServiceWrite,
+    pub(super) write: Box<ServiceWrite>,
     /// Everything up to this revision was known when it was decided.
     pub(super) position: usize,
     /// Tells the answer to it from others.
@@ -64,7 +64,7 @@ impl Writes {
     /// From now on exactly `wanted` is to be written; what is new among it was decided at `position`.
     pub(super) fn want_all(
         &mut self,
-        wanted: &BTreeMap<ServiceKey, ServiceWrite>,
+        wanted: &BTreeMap<ServiceKey, Box<ServiceWrite>>,
         position: usize,
         now: Duration,
     ) {

@@ -180,7 +180,7 @@ impl Api {
             update
                 .conditions
                 .iter()
-                .for_each(|conditions| object.conditions.clone_from(conditions));
+                .for_each(|conditions| object.conditions.clone_from(&**conditions));
         }))
     }
 

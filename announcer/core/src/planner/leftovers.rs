@@ -94,7 +94,7 @@ pub(super) fn updates_of_other_types(
         annotations.extend(service.options.vip_host.as_ref().map(|_| (VIP_HOST, None)));
         let mut conditions = changed_conditions(service, Vec::new(), None, None);
         if service.ready().is_some() {
-            conditions = conditions.or_else(|| service.conditions.as_deref().cloned());
+            conditions = conditions.or_else(|| service.conditions.clone());
             conditions.iter_mut().for_each(|conditions| conditions.set_ready(None));
         }
         let update = StatusUpdate { annotations, conditions, ..StatusUpdate::unchanged(service) };

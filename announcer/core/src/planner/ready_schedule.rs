@@ -96,7 +96,7 @@ impl ReadySchedule {
             let Some(service) = state.cluster.service(key) else { continue };
             let update =
                 updates.entry(key.clone()).or_insert_with(|| StatusUpdate::unchanged(service));
-            let known = || service.conditions.as_deref().cloned().unwrap_or_default();
+            let known = || service.conditions.clone().unwrap_or_default();
             update.conditions.get_or_insert_with(known).set_ready(change.verdict.ready.clone());
         }
     }

@@ -249,7 +249,7 @@ fn status_update_with_ingress(
         control_plane.extend(ingress.iter().flat_map(|entry| Vip::new(entry.ip)));
     }
     if conditions.is_some() || control_plane != service.control_plane_vips() {
-        let known = || service.conditions.as_deref().cloned().unwrap_or_default();
+        let known = || service.conditions.clone().unwrap_or_default();
         conditions.get_or_insert_with(known).control_plane = control_plane;
     }
     StatusUpdate {
@@ -289,7 +289,7 @@ pub(super) fn changed_conditions(
     shared: Vec<Vip>,
     dns_group: Option<String>,
     pool: Option<PoolRecord>,
-) -> Option<StatusConditions> {
+) -> Option<Box<StatusConditions>> {
     let mut used_by_nodes = service.used_by_nodes().to_vec();
     used_by_nodes.retain(|(_, vip)| service.has_in_status(*vip));
     let mut control_plane = service.control_plane_vips().to_vec();
@@ -299,13 +299,16 @@ pub(super) fn changed_conditions(
         || dns_group.as_ref() != service.dns_group()
         || pool.as_ref() != service.pool_record()
         || used_by_nodes != service.used_by_nodes();
-    let known = || service.conditions.as_deref().cloned().unwrap_or_default();
-    is_changed.then(|| StatusConditions {
+    if !is_changed {
+        return None;
+    }
+    let known = service.conditions.as_deref().cloned().unwrap_or_default();
+    Some(Box::new(StatusConditions {
         shared,
         dns_group,
         used_by_nodes,
         pool,
         control_plane,
-        ..known()
-    })
+        ..known
+    }))
 }

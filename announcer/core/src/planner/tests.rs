@@ -92,7 +92,7 @@ fn apply_update(service: &mut Service, update: &StatusUpdate) {
         service.ingress.clone_from(ingress);
     }
     if let Some(conditions) = &update.conditions {
-        service.conditions = Some(Box::new(conditions.clone()));
+        service.conditions = Some(conditions.clone());
     }
     if update.annotations.contains_key(types::annotations::VIP_HOST) {
         service.options.vip_host = None;

@@ -104,7 +104,7 @@ pub(super) fn add_conditions(
         }
         let update =
             updates.entry(service.key.clone()).or_insert_with(|| StatusUpdate::unchanged(service));
-        let known = || service.conditions.as_deref().cloned().unwrap_or_default();
+        let known = || service.conditions.clone().unwrap_or_default();
         update.conditions.get_or_insert_with(known).used_by_nodes = entries;
     }
 }

@@ -83,7 +83,7 @@ struct Simulation {
     pools: u8,
     ipam: IpamState,
     undelivered: VecDeque<Event>,
-    in_flight: Vec<(ServiceKey, ServiceWrite)>,
+    in_flight: Vec<(ServiceKey, Box<ServiceWrite>)>,
 }
 
 impl Simulation {

@@ -120,7 +120,7 @@ struct Simulation {
     cluster: FakeApiServer,
     ipam: IpamState,
     undelivered: VecDeque<Event>,
-    in_flight: Vec<(ServiceKey, ServiceWrite)>,
+    in_flight: Vec<(ServiceKey, Box<ServiceWrite>)>,
 }
 
 impl Simulation {

@@ -31,5 +31,6 @@ fn one_patch_has_all_changes_and_nothing_else() {
         "labels": {"implementation": null},
         "finalizers": ["f"],
     }});
-    assert_eq!(AddressPatch { write, changed_at: Time::START }.merge_patch(), expected);
+    let patch = AddressPatch { write: Box::new(write), changed_at: Time::START };
+    assert_eq!(patch.merge_patch(), expected);
 }
