@@ -23,8 +23,8 @@ const COUNT: usize = 10_000;
 const AT_ONCE: usize = 32;
 /// Longest wait for all of them; the reference took two hours.
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(900);
-/// The time over which rest is measured.
-const REST: Duration = Duration::from_secs(10);
+/// The time over which rest is measured. The provider returns free memory to the kernel twice a minute.
+const REST: Duration = Duration::from_secs(40);
 const ACCOUNT: &str = "kube-vip-cloud-controller";
 const NAMESPACE: &str = "default";
 /// What is asked for: seconds after the last creation, MiB, and seconds from start to the first address.
@@ -45,6 +45,7 @@ pub(crate) async fn measure() -> Result<Vec<Table>> {
     let mut cost = Table::new(format!("What {COUNT} Services take"), &["figure"]);
     memory(&mut cost, "cloud provider that has served them", &provider)?;
     rest(&mut cost, &bare, &provider).await?;
+    memory(&mut cost, "cloud provider at rest", &provider)?;
     provider.signal("TERM").await?;
     provider.ended(LATER).await?;
     let late = bare.create(NAMESPACE, NewService::called("late")).await?;
@@ -129,6 +130,8 @@ fn memory(table: &mut Table, what: &str, provider: &Running) -> Result<()> {
     let memory = PodProcess::outside(provider.pid()?).memory()?;
     let resident = crate::idle_footprint::mebibytes(memory.resident);
     table.bounded_line(format!("{what}: VmRSS"), Unit::Mebibytes, &[resident], ASKED_MEMORY);
+    let heap = crate::idle_footprint::mebibytes(memory.anonymous);
+    table.line(format!("{what}: RssAnon"), Unit::Mebibytes, &[heap]);
     let peak = crate::idle_footprint::mebibytes(memory.peak);
     table.line(format!("{what}: VmHWM"), Unit::Mebibytes, &[peak]);
     Ok(())
@@ -137,15 +140,15 @@ fn memory(table: &mut Table, what: &str, provider: &Running) -> Result<()> {
 /// What it asks for while nothing happens.
 async fn rest(table: &mut Table, bare: &Bare, provider: &Running) -> Result<()> {
     let process = PodProcess::outside(provider.pid()?);
-    // Events are written at 50 a second; they are the last thing that a burst leaves to be done.
+    // Events and conditions are written at 50 a second each. No announcer runs, so every Service gets a condition that says so.
     let asked = || Ok::<_, anyhow::Error>(entries(&bare.audit_log())?.len());
-    let events = |entry: &str| entry.starts_with("create events");
-    wait::answer("the end of the Events", ALLOCATION_TIMEOUT, || async {
+    let is_write = |entry: &str| entry.starts_with("create events") || entry.starts_with("patch");
+    wait::answer("the end of the Events and conditions", ALLOCATION_TIMEOUT, || async {
         let before = asked()?;
         tokio::time::sleep(Duration::from_secs(1)).await;
         let new = entries(&bare.audit_log())?.split_off(before);
-        let busy = new.iter().any(|entry| events(&entry.to_string()));
-        anyhow::ensure!(!busy, "Events are still written");
+        let busy = new.iter().any(|entry| is_write(&entry.to_string()));
+        anyhow::ensure!(!busy, "they are still written");
         Ok(())
     })
     .await?;
