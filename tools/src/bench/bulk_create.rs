@@ -1,5 +1,6 @@
 //! Services by the hundred, created at once.
 
+use crate::many_services::add_subnet;
 use crate::report::{Table, Unit};
 use anyhow::{Context, Result};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -8,13 +9,14 @@ use kube::api::{DeleteParams, ListParams};
 use kube::runtime::watcher;
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 use tests::audit::{AuditEntry, entries};
 use tests::cluster::pools::Pool;
 use tests::cluster::service::{NewService, allocated, reported};
 use tests::cluster::workspace::Workspace;
 use tests::cluster::{Cluster, LATER, SOON, wait};
+use tests::e2e_hosts::NODES;
 use tests::segment::capture::Capture;
 use tests::stats::now;
 use tokio::sync::oneshot;
@@ -24,6 +26,8 @@ use tokio::task::JoinHandle;
 pub(crate) const COUNT: usize = 1_000;
 /// Room for all of them: announced on the segment, but not reached from the client, whose network is smaller.
 const POOL: &str = "198.18.4.0/22";
+/// The nodes have their addresses in that subnet from here on, behind those of all Services.
+const FIRST_NODE_ADDRESS: Ipv4Addr = Ipv4Addr::new(198, 18, 7, 250);
 /// Requests to create a Service that are under way at a time.
 const AT_ONCE: usize = 32;
 /// Longest wait for all of them; the programs that these replace took eight minutes.
@@ -86,6 +90,7 @@ impl BulkServices {
     pub(crate) async fn gather_in(workspace: Workspace, room: Room) -> Result<Self> {
         println!("\ncreating {COUNT} Services at once");
         let cluster = &workspace.cluster;
+        add_subnet(&cluster.bed, &NODES, FIRST_NODE_ADDRESS, 22).await?;
         let key = format!("cidr-{}", workspace.name);
         let pool = cluster.pool(&key, if room == Room::Before { POOL } else { "" }).await?;
         let capture = Capture::start(&cluster.bed).await?;

@@ -11,6 +11,8 @@ use std::time::Duration;
 use tests::audit::{AuditEntry, entries};
 use tests::cluster::wait;
 use tests::l2_cluster::BareSegment;
+use tests::lan::Lan;
+use tests::process::output;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// Requests that are under way at a time.
@@ -27,6 +29,7 @@ pub(crate) static MOVES: AtomicU32 = AtomicU32::new(0);
 
 /// Creates `count` Services, each with a pod on one of so many `nodes`.
 pub(crate) async fn create_services(segment: &BareSegment, count: u32, nodes: u32) -> Result<()> {
+    add_subnet(segment, segment.nodes(), Ipv4Addr::new(10, 201, 0, 1), 15).await?;
     let services = stream::iter(0..count).map(|number| async move {
         let without_node_ports = json!({"spec": {"allocateLoadBalancerNodePorts": false}});
         segment
@@ -35,6 +38,23 @@ pub(crate) async fn create_services(segment: &BareSegment, count: u32, nodes: u3
         segment.create_endpoints(&service_name(number), &[node_name(number % nodes + 1)]).await
     });
     all(services.buffer_unordered(AT_ONCE)).await
+}
+
+/// Gives `nodes` the addresses from `first` on, in a subnet of many Services. Otherwise each of these would get the Warning
+/// `OutsideSubnets`, and a measurement would be one of Events.
+pub(crate) async fn add_subnet(
+    lan: &Lan,
+    nodes: &[impl AsRef<str>],
+    first: Ipv4Addr,
+    prefix_len: u8,
+) -> Result<()> {
+    for (node, bits) in nodes.iter().zip(first.to_bits()..=u32::MAX) {
+        let address = format!("{}/{prefix_len}", Ipv4Addr::from_bits(bits));
+        let mut ip = lan.on(node.as_ref(), "ip");
+        ip.args(["address", "replace", &address, "dev", "eth0"]);
+        output(ip).await?;
+    }
+    Ok(())
 }
 
 /// Moves the pods of those Services to the next node, one after the other, until it is dropped.
