@@ -24,7 +24,11 @@ struct Processes {
 
 impl Processes {
     async fn find(cluster: &Cluster) -> Result<Self> {
-        let cloud_provider = running(CLOUD_PROVIDER)?.pop().context("no cloud provider")?;
+        // The leader has done the work. A standby knows no Service.
+        let cloud_provider = running(CLOUD_PROVIDER)?
+            .into_iter()
+            .max_by_key(|process| process.processor_time().unwrap_or_default())
+            .context("no cloud provider")?;
         let announcers = running(ANNOUNCER)?
             .into_iter()
             .map(|process| (process.node.clone(), process))
