@@ -158,6 +158,18 @@ async fn written(bare: &Bare, wanted: &[String]) -> Result<Vec<String>> {
     .await
 }
 
+/// How many requests for the Service `name` were refused because of a condition that the provider had just written. A Service
+/// that waits gets one, and its address may come free before the watch has shown that version.
+fn conflicts_with_own_condition(bare: &Bare, name: &str) -> Result<usize> {
+    let mut requests = entries(&bare.audit_log())?;
+    requests.retain(|entry| entry.writes("services") && entry.object() == name);
+    let conditions = requests.iter().filter(|entry| entry.is_for_status() && !entry.is_conflict());
+    let conflicts = requests.iter().filter(|entry| !entry.is_for_status() && entry.is_conflict());
+    let (conditions, conflicts) = (conditions.count(), conflicts.count());
+    ensure!(conflicts <= conditions, "{name}: {conflicts} conflicts, but {conditions} conditions");
+    Ok(conflicts)
+}
+
 #[tokio::test]
 async fn provider_takes_over_without_moves_or_needless_writes() -> Result<()> {
     let bare = Bare::start().await?;
@@ -181,7 +193,8 @@ async fn provider_takes_over_without_moves_or_needless_writes() -> Result<()> {
     let writes = written(&bare, &new).await?;
     for one in left.iter().filter(|one| one.then.is_some()) {
         let name = format!("{}/{}", one.service.namespace, one.service.name);
-        let times = writes.iter().filter(|written| **written == name).count();
+        let requests = writes.iter().filter(|written| **written == name).count();
+        let times = requests - conflicts_with_own_condition(&bare, &name)?;
         // Whoever led before fell silent, so what may still arrive is fenced off first.
         let wanted = if may_be_given_something(&read(&one.file)?["left"]) { 2 } else { 1 };
         ensure!(times == wanted, "{} was written {times} times, not {wanted}", one.file);

@@ -18,6 +18,13 @@ pub struct AuditEntry {
     object_ref: Option<ObjectRef>,
     #[serde(default)]
     annotations: BTreeMap<String, String>,
+    #[serde(default)]
+    response_status: Option<ResponseStatus>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+struct ResponseStatus {
+    code: Option<u16>,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -49,6 +56,12 @@ impl AuditEntry {
     pub fn writes(&self, resource: &str) -> bool {
         let reads = ["get", "list", "watch"].contains(&self.verb.as_str());
         !reads && self.object_ref.as_ref().is_some_and(|object| object.resource == resource)
+    }
+
+    /// Whether it was refused, because another write had changed the object first.
+    #[must_use]
+    pub fn is_conflict(&self) -> bool {
+        self.response_status.as_ref().is_some_and(|status| status.code == Some(409))
     }
 
     /// Whether it is about the status of an object.
