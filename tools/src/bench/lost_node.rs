@@ -10,10 +10,10 @@ use crate::bulk_create::{BulkServices, COUNT, Room};
 use crate::report::{Report, Table, Unit};
 use anyhow::{Context, Result, bail, ensure};
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::Node;
+use k8s_openapi::api::core::v1::{LimitRange, Node};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
-use kube::api::{Api, ListParams};
+use kube::api::{Api, ListParams, PostParams};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
@@ -143,6 +143,7 @@ pub(crate) async fn measure_many(cluster: &Cluster, report: &mut Report) -> Resu
 
 async fn start_pods(cluster: &Cluster) -> Result<Workspace> {
     let workspace = Workspace::empty(cluster, "lost").await?;
+    request_processor_time(&workspace).await?;
     // A node that has just come back may still have its taint.
     workspace
         .start_backend_with("web", 3, &json!({"tolerations": [{"operator": "Exists"}]}))
@@ -150,6 +151,17 @@ async fn start_pods(cluster: &Cluster) -> Result<Workspace> {
     let nodes = workspace.nodes_of("web").await?;
     ensure!(nodes.len() == NODES.len(), "only {nodes:?} have a pod");
     Ok(workspace)
+}
+
+/// Gives each new pod a request. Without one, the pod beside a busy API server accepts no connections for a second or two, and its
+/// full queue would count as a failure of the address.
+async fn request_processor_time(workspace: &Workspace) -> Result<()> {
+    let limits = json!([{"type": "Container", "defaultRequest": {"cpu": "250m"}}]);
+    let range = json!({"metadata": {"name": "requests"}, "spec": {"limits": limits}});
+    let ranges: Api<LimitRange> =
+        Api::namespaced(workspace.cluster.client.clone(), &workspace.name);
+    ranges.create(&PostParams::default(), &serde_json::from_value(range)?).await?;
+    Ok(())
 }
 
 async fn expose(cluster: &Cluster) -> Result<(TestService, Workspace, Pool)> {
