@@ -164,6 +164,8 @@ impl Line {
                 (_, Some(bound), Some(value)) => (">=", bound, *value >= bound),
                 _ => return String::new(),
             };
+        // A bound may be a measured value.
+        let bound = (bound * 100.0).round() / 100.0;
         let missed = if is_met { "" } else { ": MISSED" };
         format!("   asked: {relation} {bound} {}{missed}", self.unit.sign())
     }
