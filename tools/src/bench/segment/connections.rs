@@ -47,6 +47,7 @@ struct Outcome {
 #[expect(clippy::cast_precision_loss, reason = "counts are far below 2^52")]
 pub(super) async fn measure(scene: &ClusterScenario, report: &mut Report) -> Result<()> {
     let cluster = &scene.workspace.cluster;
+    let moves = crate::runs(MOVES)?;
     prefer_pods(&scene.workspace).await?;
     report.add(added_hop(scene).await?);
     let mut watch = scene.watch().await?;
@@ -54,11 +55,11 @@ pub(super) async fn measure(scene: &ClusterScenario, report: &mut Report) -> Res
         ensure!(cordon(&mut watch).await?.moves > 0, "nothing has moved");
         Ok(())
     };
-    let mut kinds = vec![("cordons", under_load(cluster, &scene.addresses, MOVES, cordon).await?)];
+    let mut kinds = vec![("cordons", under_load(cluster, &scene.addresses, moves, cordon).await?)];
     let roll = async || roll(cluster, &mut watch).await.map(drop);
-    kinds.push(("rollouts", under_load(cluster, &scene.addresses, MOVES, roll).await?));
+    kinds.push(("rollouts", under_load(cluster, &scene.addresses, moves, roll).await?));
     drop(watch);
-    kinds.push(("spreadings, each after a cordon", spreadings(cluster).await?));
+    kinds.push(("spreadings, each after a cordon", spreadings(cluster, moves).await?));
     kinds.extend(keepalived_moves(scene).await?);
 
     let title = format!("{CONNECTIONS} busy connections, 100 new ones a second");
@@ -87,6 +88,10 @@ pub(super) async fn measure(scene: &ClusterScenario, report: &mut Report) -> Res
 /// Requests processor time for the pods. Without a request they get next to none while kubectl or a kubelet is at work.
 async fn prefer_pods(workspace: &Workspace) -> Result<()> {
     let (namespace, deployment) = (workspace.name.as_str(), "deployment/web");
+    // A further pod could only go to the node that has none. That may be the control plane, which has room for one such request.
+    let strategy = json!({"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}});
+    let patch = json!({"spec": {"strategy": strategy}}).to_string();
+    output(kubectl(&["-n", namespace, "patch", deployment, "--patch", &patch])).await?;
     output(kubectl(&["-n", namespace, "set", "resources", deployment, "--requests=cpu=900m"]))
         .await?;
     output(kubectl(&["-n", namespace, "rollout", "status", deployment, "--timeout=60s"])).await?;
@@ -157,7 +162,7 @@ async fn under_load(
 }
 
 /// With an owner for each Service, a worker is emptied by a cordon and gets addresses back by spreading.
-async fn spreadings(cluster: &Cluster) -> Result<Outcome> {
+async fn spreadings(cluster: &Cluster, moves: usize) -> Result<Outcome> {
     let _setting = AnnouncerSetting::set(cluster, "svc_election", "true").await?;
     let workspace = Workspace::with_backend(cluster, "spread").await?;
     prefer_pods(&workspace).await?;
@@ -191,7 +196,7 @@ async fn spreadings(cluster: &Cluster) -> Result<Outcome> {
         tokio::time::sleep(Duration::from_millis(500)).await;
         Ok(())
     };
-    under_load(cluster, &addresses, MOVES, spread).await
+    under_load(cluster, &addresses, moves, spread).await
 }
 
 /// keepalived in front of the same pods and the same kube-proxy.
