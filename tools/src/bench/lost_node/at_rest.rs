@@ -15,6 +15,8 @@ const OFF: [(&str, &str); 1] = [("svc_avoid_lost_nodes", "false")];
 const REPEATS: Duration = Duration::from_secs(12);
 /// The kernel counts processor time in steps of 10 ms, which is 0.03 % of this.
 const AT_REST: Duration = Duration::from_secs(30);
+/// The announcer returns free memory to the kernel twice a minute. Until then it holds what its start has needed for a moment.
+const MEMORY_RETURNED: Duration = Duration::from_secs(35);
 const SERVICES: u32 = 10_000;
 
 pub(crate) async fn measure_processor(report: &mut Report) -> Result<()> {
@@ -87,7 +89,7 @@ async fn memory_after_restart(segment: &mut BareSegment, settings: &[(&str, &str
     segment.announcer("n1")?.kill().await?;
     segment.start_announcer("n1", settings)?;
     settle(segment, true).await?;
-    tokio::time::sleep(REPEATS).await;
+    tokio::time::sleep(REPEATS + MEMORY_RETURNED).await;
     let process = PodProcess::outside(segment.announcer("n1")?.pid()?);
     Ok(mebibytes(process.memory()?.resident))
 }
