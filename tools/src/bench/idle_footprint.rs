@@ -10,7 +10,7 @@ use tests::footprint::{Memory, PodProcess, running};
 
 /// The time over which rest is measured.
 const REST: Duration = Duration::from_secs(10);
-/// What the issue asks for, in MiB.
+/// The goal, in MiB.
 const ASKED: f64 = 20.0;
 const CLOUD_PROVIDER: &str = "kube-vip-cloud-provider";
 const ANNOUNCER: &str = "kube-vip";

@@ -16,7 +16,7 @@ use tests::stats::{percentile, written};
 pub(crate) const MOST: usize = 200;
 /// On the segment, apart from its hosts.
 const POOL: &str = "198.18.0.20-198.18.0.119,fd98:18::1000-fd98:18::1063";
-/// What the issue asks for, in milliseconds at the median.
+/// The goal, in milliseconds at the median.
 const ASKED: f64 = 150.0;
 
 /// A Service that takes longer is worth a line of its own.

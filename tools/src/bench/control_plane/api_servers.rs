@@ -16,7 +16,7 @@ const TIMES: usize = 3;
 const CALM: Duration = Duration::from_secs(32);
 /// How long all of them are away.
 const AWAY: Duration = Duration::from_secs(60);
-/// What the issue asks for, in milliseconds.
+/// The goal, in milliseconds.
 const ASKED: f64 = 1000.0;
 
 pub(super) async fn measure(control_planes: &ControlPlanes, report: &mut Report) -> Result<()> {

@@ -9,7 +9,7 @@ use tests::footprint::PodProcess;
 
 /// The time over which rest is measured.
 const REST: Duration = Duration::from_secs(30);
-/// What the issue asks for, in MiB and per cent of a core.
+/// The goals, in MiB and per cent of a core.
 const ASKED: [f64; 2] = [12.0, 0.5];
 
 pub(super) async fn measure(control_planes: &ControlPlanes) -> Result<Table> {

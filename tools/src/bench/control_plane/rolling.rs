@@ -16,7 +16,7 @@ const ROLLED: usize = 20;
 /// How often nothing is done, for about as long as a roll takes.
 const AT_REST: usize = 3;
 const ROLL: Duration = Duration::from_secs(20);
-/// What the issue asks for, in milliseconds.
+/// The goal, in milliseconds.
 const ASKED: f64 = 50.0;
 
 pub(super) async fn measure(control_planes: &ControlPlanes, report: &mut Report) -> Result<()> {

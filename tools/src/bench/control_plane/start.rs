@@ -19,7 +19,7 @@ use tests::stats::{now, written};
 const TIMES: usize = 10;
 /// An address that nobody has.
 const VIP: IpAddr = ipv4(150);
-/// What the issue asks for, in milliseconds: an answer, and a first frame after the address.
+/// The goal, in milliseconds: an answer, and a first frame after the address.
 const ASKED: [f64; 2] = [300.0, 5.0];
 const DAY: Duration = Duration::from_secs(86_400);
 

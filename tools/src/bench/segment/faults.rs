@@ -18,7 +18,7 @@ const FAULT: Duration = Duration::from_secs(10);
 const LOSSY: Duration = Duration::from_secs(60);
 /// How long the API server is away.
 const AWAY: Duration = Duration::from_secs(60);
-/// What the issue asks for after a kill: another owner, and the old one silent.
+/// The goal after a kill: another owner, and the old one silent.
 const ASKED: [f64; 2] = [2000.0, 500.0];
 
 /// What is lost, for how long, and how it is called.

@@ -22,7 +22,7 @@ const CRASHED: usize = 3;
 /// How often nothing is done, for about as long as a move is watched.
 const AT_REST: usize = 10;
 const MOVE: Duration = Duration::from_secs(5);
-/// What the issue asks for, in milliseconds.
+/// The goal, in milliseconds.
 const ASKED: f64 = 50.0;
 
 pub(super) async fn measure(scene: &ClusterScenario, report: &mut Report) -> Result<()> {
