@@ -4,7 +4,7 @@
 #
 #   RESULTS            the folder for PART.log and PART.json (target/bench)
 #   RUNS               repetitions in the parts balancer (20), cables (20), lost-node, lost-many and reboot (10), services (50),
-#                      lost-metallb (5), lost-ingress and lost-reboot (3)
+#                      connections (20), lost-metallb (5), lost-ingress and lost-reboot (3)
 #   KUBE_VIP_BIN_DIR   a folder with both programs, to be measured in the place of a new release build
 #   KUBE_VIP_IMAGES    the same with both images; without it they are made of the programs
 #   BENCH_TOOLS        a folder with the programs of `make tools`, which are then not built
@@ -58,7 +58,7 @@ cp-api-servers  cluster                               three control planes: API 
 cp-rolling      cluster                               three control planes: rolling restarts'
 
 declare -A PART_GROUPS=(
-  [readme]='lost-node cables memory processor'
+  [readme]='lost-node lost-metallb cables memory'
   [segment]='cables planned connections faults reboot switches'
   [control-plane]='cp-at-rest cp-start cp-cables cp-api-servers cp-rolling'
   [all]=$(awk 'NF { printf "%s ", $1 }' <<<"$PARTS")
@@ -166,7 +166,7 @@ for name in "${NAMES[@]}"; do
   done
 done
 [[ ${RUNS:-1} =~ ^[1-9][0-9]{0,3}$ ]] || die "RUNS is from 1 to 9999, not \"$RUNS\""
-[[ ${NAMES[*]} != readme ]] || export RUNS=${RUNS:-10} # a round of cables takes 20 seconds
+[[ ${NAMES[*]} != readme ]] || export RUNS=${RUNS:-5} # the README has the worst of five
 ((EUID == 0)) || die 'the benchmark needs root, for network namespaces'
 
 WORK=$(mktemp -d)
