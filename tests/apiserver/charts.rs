@@ -17,7 +17,7 @@ use std::path::Path;
 use tests::api_server::Bare;
 use tests::cluster::service::NewService;
 use tests::cluster::{LATER, SYSTEM};
-use tests::documents::commands;
+use tests::documents::{commands, commands_of_section};
 use tests::local::{ScratchFile, kubeconfig, program, root};
 use tests::process::{Running, output};
 use tests::scratch::ScratchFolder;
@@ -27,6 +27,7 @@ use types::pools::Pools;
 const ANNOUNCER: &str = "kube-vip";
 const CLOUD_PROVIDER: &str = "kube-vip-cloud-provider";
 const PAGE: &str = "docs/guides/install.md";
+const MIGRATION_PAGE: &str = "docs/guides/migrate-from-kube-vip.md";
 
 fn object<'a>(objects: &'a [Value], kind: &str) -> Result<&'a Value> {
     objects.iter().find(|object| object["kind"] == kind).with_context(|| format!("no {kind}"))
@@ -436,7 +437,12 @@ async fn type_the_page_of_installation(bare: Bare) -> Result<()> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = [kubectl.to_owned(), helm.folder().to_owned()].into_iter();
     let path = std::env::join_paths(folders.chain(std::env::split_paths(&path)))?;
-    for command in commands(PAGE)?.into_iter().filter(|command| !command.not_run) {
+    let mut typed = commands(PAGE)?;
+    // The upgrade in place needs the releases, so it comes before their removal.
+    let removal = typed.iter().position(|command| command.text.starts_with("helm uninstall"));
+    let removal = removal.context("the page removes no release")?;
+    typed.splice(removal..removal, commands_of_section(MIGRATION_PAGE, "Helm")?);
+    for command in typed.into_iter().filter(|command| !command.not_run) {
         // It needs nodes, so cluster::disruptive::make_install runs it.
         if command.text.starts_with("make install") {
             continue;

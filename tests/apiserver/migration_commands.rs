@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use tests::api_server::Bare;
 use tests::cluster::SYSTEM;
-use tests::documents::commands;
+use tests::documents::{commands, commands_of_section};
 use tests::local::{ScratchFile, root};
 use tests::process::output;
 use tests::scratch::ScratchFolder;
@@ -85,7 +85,12 @@ async fn migration_commands_change_images_and_replace_manifests() -> Result<()> 
     let kubectl = bare.kubectl(&[]).as_std().get_program().to_owned();
     let programs = Path::new(&kubectl).parent().context("kubectl is nowhere")?;
     let path = format!("{}:{}", programs.display(), std::env::var("PATH")?);
-    for command in commands(PAGE)?.iter().filter(|command| !command.not_run) {
+    // These need releases of Helm, so apiserver::charts runs them.
+    let of_helm = commands_of_section(PAGE, "Helm")?;
+    for command in &commands(PAGE)? {
+        if command.not_run || of_helm.contains(command) {
+            continue;
+        }
         let mut bash = Command::new("bash");
         bash.args(["-euo", "pipefail", "-c", &command.text.replace(KUBERNETES, &here)]);
         bash.env("PATH", &path).env("KUBECONFIG", bare.admin()).current_dir(root());

@@ -148,7 +148,7 @@ remove_link() {
   if ip -n "$PREFIX-$1" link show dev "$2" &>/dev/null; then ip_on "$1" "link del $2"; fi
 }
 
-# remove_gateway_rules NODE: kube-vip leaves them for its next process (docs/reference/pool-networks.md).
+# remove_gateway_rules NODE: kube-vip leaves them for its next process (docs/guides/dmz.md).
 remove_gateway_rules() {
   local family priority
   for family in -4 -6; do

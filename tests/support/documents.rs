@@ -25,12 +25,32 @@ pub struct Command {
 /// # Errors
 /// It cannot be read.
 pub fn commands(page: &str) -> Result<Vec<Command>> {
-    let text = fs::read_to_string(root().join(page));
-    let table = fs::read_to_string(root().join(TABLE))?;
+    marked_commands(&read(page)?)
+}
+
+/// The commands of the section of `page` that has the second-level heading `title`.
+///
+/// # Errors
+/// It cannot be read, or has no such section.
+pub fn commands_of_section(page: &str, title: &str) -> Result<Vec<Command>> {
+    let text = read(page)?;
+    let section = section_of(&text, title);
+    marked_commands(section.with_context(|| format!("{page} has no section {title:?}"))?)
+}
+
+fn read(page: &str) -> Result<String> {
+    fs::read_to_string(root().join(page)).with_context(|| format!("cannot read {page}"))
+}
+
+fn section_of<'a>(text: &'a str, title: &str) -> Option<&'a str> {
+    text.split("\n## ").find_map(|section| section.strip_prefix(title)?.strip_prefix('\n'))
+}
+
+fn marked_commands(text: &str) -> Result<Vec<Command>> {
+    let table = read(TABLE)?;
     let command =
         |text| Command { not_run: table.contains(&format!("\n{text} | {NOT_RUN}")), text };
-    let texts = commands_in(&text.with_context(|| format!("cannot read {page}"))?);
-    Ok(texts.into_iter().map(command).collect())
+    Ok(commands_in(text).into_iter().map(command).collect())
 }
 
 /// The commands of a text: each line of a block that is indented by four blanks or fenced, with those that follow a `\`. A
@@ -77,6 +97,13 @@ mod tests {
     #[test]
     fn non_shell_block_has_no_commands() {
         assert_eq!(commands_in("```frr\nrouter bgp 65000\n```\n\n    first\n"), ["first"]);
+    }
+
+    #[test]
+    fn section_ends_at_the_next_heading_of_its_level() {
+        let text = "# Page\n\n## Helm charts\nno\n## Helm\nfirst\n### More\nsecond\n## Other\nno\n";
+        assert_eq!(section_of(text, "Helm"), Some("first\n### More\nsecond"));
+        assert_eq!(section_of(text, "More"), None);
     }
 
     #[test]

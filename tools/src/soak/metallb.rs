@@ -13,7 +13,7 @@ use std::time::Duration;
 use tests::cluster::service::{NewService, TestService, allocated, reported};
 use tests::cluster::workspace::Workspace;
 use tests::cluster::{CLOUD_PROVIDER_LEASE, Cluster, LATER, apply_object};
-use tests::documents::commands;
+use tests::documents::{commands, commands_of_section};
 use tests::e2e_hosts::{CLIENT, NODES};
 use tests::local::{binary, root};
 use tests::process::{Running, kubectl, output, run};
@@ -102,7 +102,8 @@ async fn follow_guide(metallb: &mut MetalLb, services: &[WatchedService]) -> Res
     std::os::unix::fs::symlink(binary(program)?, folder.join(program))?;
     std::os::unix::fs::symlink(root().join("manifests"), folder.join("manifests"))?;
     let path = format!("{}:{}", folder.path().display(), std::env::var("PATH")?);
-    for command in commands(PAGE)? {
+    let rollback = commands_of_section(PAGE, "Give Services back to MetalLB")?;
+    for command in commands(PAGE)?.into_iter().filter(|command| !rollback.contains(command)) {
         let text = command.text.as_str();
         let mut bash = Command::new("bash");
         bash.args(["-euo", "pipefail", "-c", text]).current_dir(folder.path()).env("PATH", &path);
