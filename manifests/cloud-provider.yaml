@@ -122,7 +122,7 @@ metadata:
     app.kubernetes.io/name: kube-vip-cloud-provider
     app.kubernetes.io/component: cloud-provider
     app.kubernetes.io/part-of: kube-vip
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
 spec:
   serviceName: kube-vip-cloud-provider
   replicas: 2   # a pod of a StatefulSet is not replaced while its node is lost
@@ -139,7 +139,7 @@ spec:
         app.kubernetes.io/name: kube-vip-cloud-provider
         app.kubernetes.io/component: cloud-provider
         app.kubernetes.io/part-of: kube-vip
-        app.kubernetes.io/version: "0.5.0"
+        app.kubernetes.io/version: "0.6.0"
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "10258"
@@ -175,7 +175,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: kube-vip-cloud-provider
-        image: localhost/kube-vip-cloud-provider:v0.5.0
+        image: localhost/kube-vip-cloud-provider:v0.6.0
         imagePullPolicy: IfNotPresent
         args:
         - --leader-elect-resource-name=kube-vip-cloud-controller

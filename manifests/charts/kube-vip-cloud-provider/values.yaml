@@ -7,7 +7,7 @@ image:
   repository: localhost/kube-vip-cloud-provider
   pullPolicy: IfNotPresent
   # Default: v and the version of the chart.
-  # tag: v0.5.0
+  # tag: v0.6.0
 
 imagePullSecrets: []
 
