@@ -23,7 +23,8 @@ case ${1:-} in
   0.1.0) COMMIT=152c5d9 ;;
   0.2.0) COMMIT=3012ec5 ;;
   0.3.0) COMMIT=e6de102 ;;
-  0.4.0 | last) COMMIT=f6c5406 ;;
+  0.4.0) COMMIT=f6c5406 ;;
+  0.5.0 | last) COMMIT=d2c65eb ;;
   *)
     echo "released.sh: no version \"${1:-}\" was released" >&2
     exit 2

@@ -25,7 +25,7 @@ PARTS=(
   'control-plane  all tests with three control planes, also those that count moves'
   'kubeadm        a cluster that kubeadm makes through raft peers'
   'kine           the control-plane address on API servers with kine and MariaDB, as in k3s with MySQL'
-  'upgrade        nodes beside those of 0.3.0 and 0.2.0; a cluster is rolled from 0.3.0, 0.2.0 and 0.1.0, and back'
+  'upgrade        nodes beside those of 0.2.0 to 0.4.0; a cluster is rolled from each of 0.1.0 to 0.4.0, and back'
   'original       the way back to the original kube-vip and its cloud provider, and forth again'
   'gateways       the Services of gateways, and Traefik with a real Gateway'
   'metallb        the migration guide, from the controller and the speakers of MetalLB'
@@ -110,11 +110,11 @@ upgrade_from_older_releases() {
   local version
   "$BED" build
   build static
-  for version in 0.3.0 0.2.0 0.1.0; do
+  for version in 0.4.0 0.3.0 0.2.0 0.1.0; do
     tests/released.sh "$version" >/dev/null # the test cluster has no route to the outside
     UPGRADE_FROM=$version cluster_tests disruptive::upgrade
   done
-  run_tests netns --test-threads=1 0_3_0 0_2_0
+  run_tests netns --test-threads=1 0_4_0 0_3_0 0_2_0
 }
 
 # Plays each seed in a process of its own, with the build of the tests, and ends with one line for each.

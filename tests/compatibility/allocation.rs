@@ -2,7 +2,7 @@
 //! about it, and metrics.
 
 use crate::facts::Facts;
-use crate::objects::{add_events, add_leases, add_service, page};
+use crate::objects::{add_events, add_leases, add_service, await_event, page};
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use std::net::TcpListener;
@@ -110,6 +110,8 @@ async fn provider_writes_match_recording() -> Result<()> {
     // A pool that shrinks takes nothing away, and says so.
     bare.set_pools(&smaller["data"]).await?;
     given[0].event("OutsidePool", SOON).await.with_context(|| provider.last_lines())?;
+    // Warnings are written before other Events.
+    await_event(&bare.client, "PoolsAccepted").await?;
     add_events(&mut facts, &bare.client).await?;
     let mut metrics = Facts::about("allocation-metrics");
     let text = wait::answer("metrics", SOON, || page(port, "/metrics")).await?;

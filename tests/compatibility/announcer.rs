@@ -2,7 +2,7 @@
 
 use crate::facts::Facts;
 use crate::host::{add_kernel, on, page, told};
-use crate::objects::{add_events, add_leases, add_service};
+use crate::objects::{add_events, add_leases, add_service, await_event};
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Node;
 use kube::{Api, ResourceExt};
@@ -79,17 +79,6 @@ async fn odd_services(segment: &BareSegment) -> Result<()> {
     Ok(())
 }
 
-/// Waits until there is an Event for this reason.
-async fn await_event(segment: &BareSegment, reason: &str) -> Result<()> {
-    wait::answer(&format!("an Event {reason}"), LATER, || async {
-        let mut seen = Facts::about("");
-        add_events(&mut seen, &segment.api.client).await?;
-        ensure!(seen.lines().any(|event| event.contains(reason)), "{seen:?}");
-        Ok(())
-    })
-    .await
-}
-
 /// Returns the metrics of n2 once they list an address that it cannot take, because the client has it.
 async fn metrics_with_unowned_address(segment: &BareSegment) -> Result<String> {
     let address = ipv4(121);
@@ -145,7 +134,7 @@ async fn service_announcers_match_recording() -> Result<()> {
         segment.nodes().iter().for_each(|node| facts.replace(node, "<node>"));
     }
     for reason in ["AddressInvalid", "AwaitsDHCP", "AddressTaken"] {
-        await_event(&segment, reason).await?;
+        await_event(&segment.api.client, reason).await?;
     }
     segment.settled().await?;
     let leased = segment.api.services(NAMESPACE).get("by-dhcp").await?.uid().context("no UID")?;
@@ -183,8 +172,8 @@ async fn service_announcers_match_recording() -> Result<()> {
     .await?;
     facts.add_fields("status", &without_causes(told(&segment, "n2", "status").await?));
     add_kernel(&mut kernel, &segment, "n2").await?;
-    await_event(&segment, "AddressMoved").await?;
-    await_event(&segment, "NoAddress").await?;
+    await_event(&segment.api.client, "AddressMoved").await?;
+    await_event(&segment.api.client, "NoAddress").await?;
     add_events(&mut facts, &segment.api.client).await?;
     metrics.add_metrics(&page(&segment, "n2", "/metrics").await?);
     metrics.add_metrics(&metrics_with_unowned_address(&segment).await?);

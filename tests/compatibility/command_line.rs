@@ -70,7 +70,7 @@ pub(crate) async fn facts_about(subject: &'static str) -> Result<Facts> {
 }
 
 /// Adds the flags, variables and defaults that a help text lists.
-fn add_help(facts: &mut Facts, command: &str, help: &str) {
+pub(crate) fn add_help(facts: &mut Facts, command: &str, help: &str) {
     if !help.contains("\nUsage:\n") {
         add_help_in_columns(facts, command, help);
         return;

@@ -17,10 +17,13 @@
 //!   named_pools.rs    the keys pool-NAME and peer-NAME, and what the cloud provider writes for named pools
 //!   pool_announcements.rs  group names, subnet Leases, routing to a gateway, and passwords of peers
 //!   lost_nodes.rs     the tables for a lost node, and the annotation that opts out
+//!   conditions.rs     the conditions of Services, pools with the addresses of nodes, and the ports of the control plane
+//!   allocation_records.rs  each part of the annotation kube-vip.io/allocation
+//!   plugin.rs         flags, JSON and exit statuses of kubectl vip, on the test cluster
 //!   reference.rs      all documented metrics, annotations and reasons of Events
 //! ```
 //!
-//! `RECORD=VERSION cargo test --workspace --test compatibility` records the programs in `KUBE_VIP_BIN_DIR` instead.
+//! With `RECORD=VERSION` the tests record the programs instead (docs/development/testing.md).
 
 #![allow(
     clippy::expect_used,
@@ -33,8 +36,10 @@
 
 mod access_flags;
 mod allocation;
+mod allocation_records;
 mod announcer;
 mod command_line;
+mod conditions;
 mod datagrams;
 mod facts;
 mod files;
@@ -45,6 +50,7 @@ mod lost_nodes;
 mod named_pools;
 mod objects;
 mod peers;
+mod plugin;
 mod pool_announcements;
 mod raft;
 mod reference;

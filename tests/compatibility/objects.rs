@@ -1,15 +1,18 @@
 //! Facts about Kubernetes objects and HTTP responses of the programs.
 
 use crate::facts::Facts;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Event, Service};
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use tests::cluster::{LATER, wait};
 use tests::process::output;
 use tokio::process::Command;
+
+pub(crate) const READY: &str = "kube-vip.io/Ready";
 
 /// Who writes in the name of tests.
 const TESTS: [&str; 3] = ["unknown", "tests", "kubectl-client-side-apply"];
@@ -24,7 +27,11 @@ fn add_managers(facts: &mut Facts, name: &str, object: &impl ResourceExt) {
 /// Adds what our programs write on a Service.
 pub(crate) fn add_service(facts: &mut Facts, service: &Service) -> Result<()> {
     let name = format!("Service {}", service.name_any());
-    let object = serde_json::to_value(service)?;
+    let mut object = serde_json::to_value(service)?;
+    // It is a sentence, and comes with a later write. conditions.rs waits for it.
+    if let Some(annotations) = object["metadata"]["annotations"].as_object_mut() {
+        annotations.remove("kube-vip.io/problem");
+    }
     for part in ["annotations", "labels", "finalizers"] {
         facts.add_values(&format!("{name} {part}"), &object["metadata"][part]);
     }
@@ -39,6 +46,10 @@ pub(crate) fn add_conditions(facts: &mut Facts, name: &str, conditions: &Value) 
     for condition in conditions.as_array().into_iter().flatten() {
         let [kind, status, reason, message] = ["type", "status", "reason", "message"]
             .map(|field| condition[field].as_str().unwrap_or_default());
+        // It changes with the state of the Service. conditions.rs waits for each of its values.
+        if kind == READY {
+            continue;
+        }
         let value = message.rsplit(": ").next().unwrap_or_default();
         facts.add(format!("{name} condition {kind} is {status} for {reason}: {value}"));
     }
@@ -83,6 +94,17 @@ pub(crate) async fn add_events(facts: &mut Facts, client: &Client) -> Result<()>
         facts.add(format!("Event {}", words.join(" ")));
     }
     Ok(())
+}
+
+/// Waits until there is an Event for this reason.
+pub(crate) async fn await_event(client: &Client, reason: &str) -> Result<()> {
+    wait::answer(&format!("an Event {reason}"), LATER, || async {
+        let mut seen = Facts::about("");
+        add_events(&mut seen, client).await?;
+        ensure!(seen.lines().any(|event| event.contains(reason)), "{seen:?}");
+        Ok(())
+    })
+    .await
 }
 
 /// What is answered at `path` on loopback.

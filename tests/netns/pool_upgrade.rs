@@ -1,4 +1,4 @@
-//! Both programs are rolled from the last release to this version and back, with named pools, a gateway and a peer from the ConfigMap.
+//! Both programs are rolled from a release to this version and back, with named pools, a gateway and a peer from the ConfigMap.
 //! They have the roles of that release throughout.
 //!
 //! ```text
@@ -62,10 +62,10 @@ struct Version {
 }
 
 impl Version {
-    async fn released() -> Result<Self> {
-        let folder = released::folder(released::LAST).await?;
+    async fn released(name: &'static str) -> Result<Self> {
+        let folder = released::folder(name).await?;
         Ok(Self {
-            name: released::LAST,
+            name,
             announcer: folder.join("kube-vip"),
             provider: folder.join("kube-vip-cloud-provider"),
         })
@@ -118,7 +118,7 @@ impl Lab {
     /// Starts `version` with a Service of each pool, and with n1 as the owner of all.
     async fn start(version: &Version) -> Result<Self> {
         let mut segment = BareSegment::with_slow_hellos(2).await?;
-        let manifests = root().join("tests/compatibility").join(released::LAST);
+        let manifests = root().join("tests/compatibility").join(version.name);
         for file in ["announcer.yaml", "cloud-provider.yaml"] {
             segment.api.apply(&manifests.join(file)).await?;
         }
@@ -306,7 +306,16 @@ fn start_provider(segment: &BareSegment, program: &Path) -> Result<Running> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_and_rollback_keep_the_addresses_of_named_pools() -> Result<()> {
-    let old = Version::released().await?;
+    roll_from(released::LAST).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn upgrade_from_0_4_0_and_rollback_keep_the_addresses_of_named_pools() -> Result<()> {
+    roll_from("0.4.0").await
+}
+
+async fn roll_from(release: &'static str) -> Result<()> {
+    let old = Version::released(release).await?;
     let new = Version::today()?;
     let mut lab = Lab::start(&old).await?;
 

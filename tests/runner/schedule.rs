@@ -35,7 +35,8 @@ struct Schedule<'a> {
 /// Runs `jobs`, until all have ended or a signal comes. Their logs replace those in the folder `logs`.
 pub(crate) async fn run(jobs: &[Job], logs: &str, report: &Report) -> Result<()> {
     // The pods of a cluster that is up would be those of an earlier build.
-    if jobs.iter().any(|job| job.test.name.starts_with("cluster::")) {
+    let on_cluster = [Queue::Cluster, Queue::ClusterShared, Queue::ControlPlanes];
+    if jobs.iter().any(|job| on_cluster.contains(&job.queue)) {
         let is_up = Command::new(BED).arg("status").output()?.status.success();
         ensure!(!is_up, "a test cluster is up; remove it with `{BED} down`");
     }

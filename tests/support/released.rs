@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use tokio::process::Command;
 
 /// The last one. A test that needs an older one has that in its name, as `0_2_0`, and runs in `make soak`.
-pub const LAST: &str = "0.4.0";
+pub const LAST: &str = "0.5.0";
 
 /// The folder with the programs and images of `version`.
 ///

@@ -98,6 +98,11 @@ async fn node_of_the_last_release_needs_no_fallback() -> Result<()> {
     shares_with_node_of(released::LAST).await
 }
 
+#[tokio::test]
+async fn node_of_0_4_0_needs_no_fallback() -> Result<()> {
+    shares_with_node_of("0.4.0").await
+}
+
 /// Its DSR hellos lack the health of kube-proxy.
 #[tokio::test]
 async fn node_of_0_3_0_needs_no_fallback() -> Result<()> {
