@@ -297,7 +297,7 @@ pub(crate) mod capture;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::capture::CapturedLog;
+    use crate::log::capture::{CapturedLog, set_for_this_thread};
     use std::hash::Hash;
     use tracing::Metadata;
     use tracing::callsite::Callsite;
@@ -307,16 +307,15 @@ mod tests {
     fn filter_selects_by_level_module_span_and_field() {
         let text = "WARN, announcer::bgp=debug,kube_client=off, [peer{asn=65001}]=trace,";
         let filter = parse_filter(text).unwrap().unwrap();
-        tracing::subscriber::with_default(tracing_subscriber::registry().with(filter), || {
-            assert!(tracing::enabled!(target: "announcer::bgp::peer", Level::DEBUG));
-            assert!(tracing::enabled!(target: "announcer::vip", Level::WARN));
-            assert!(!tracing::enabled!(target: "announcer::vip", Level::INFO));
-            assert!(!tracing::enabled!(target: "kube_client::client", Level::ERROR));
-            let traces = |asn: u64| {
-                tracing::info_span!("peer", asn).in_scope(|| tracing::enabled!(Level::TRACE))
-            };
-            assert_eq!([traces(65001), traces(65002)], [true, false]);
-        });
+        let _guard = set_for_this_thread(tracing_subscriber::registry().with(filter));
+        assert!(tracing::enabled!(target: "announcer::bgp::peer", Level::DEBUG));
+        assert!(tracing::enabled!(target: "announcer::vip", Level::WARN));
+        assert!(!tracing::enabled!(target: "announcer::vip", Level::INFO));
+        assert!(!tracing::enabled!(target: "kube_client::client", Level::ERROR));
+        let traces = |asn: u64| {
+            tracing::info_span!("peer", asn).in_scope(|| tracing::enabled!(Level::TRACE))
+        };
+        assert_eq!([traces(65001), traces(65002)], [true, false]);
     }
 
     #[test]
