@@ -18,7 +18,7 @@ for platform in linux/arm64 linux/arm/v7; do
   make --no-print-directory toolchain static PLATFORM="$platform"
 
   say "$platform: wire formats"
-  env "${runner^^}=$emulator" packaging/cargo.sh "$platform" test --locked --quiet --lib --package announcer-core --package types -- --skip planner:: --skip election::tests --skip leases::tests
+  env "${runner^^}=$emulator" packaging/cargo.sh "$platform" test --locked --quiet --lib --package 'announcer-*' --package types -- --skip planner:: --skip election::tests --skip leases::tests
 
   say "$platform: command lines"
   for program in "${PROGRAMS[@]}"; do

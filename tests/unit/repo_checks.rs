@@ -16,7 +16,9 @@ use std::path::{Path, PathBuf};
 use tests::local::root;
 
 /// Packages that decide and never act.
-const PURE: [&str; 3] = ["shared/types", "cloud-provider/ipam", "announcer/core"];
+const PURE: [&str; 4] = ["shared/types", "cloud-provider/ipam", "announcer/base", "announcer/core"];
+/// The sources of the announcer's pure packages. Each names the modules of those below it by `crate::`, so their imports are checked together.
+const ANNOUNCER_RULES: [&str; 2] = ["announcer/base/src", "announcer/core/src"];
 /// Crates that reach outside, and what begins like them.
 const ACTING_CRATES: [&str; 12] = [
     "tokio",
@@ -77,8 +79,19 @@ fn offenders(folder: &Path, rule: impl Fn(&Path, &str) -> Option<String>) -> Res
 
 const NONE: [String; 0] = [];
 
-/// The modules of the package in `folder`, and which others each of them uses.
-fn uses_of_modules(folder: &Path) -> Result<BTreeMap<String, BTreeSet<String>>> {
+/// The modules in `folders`, and which others each of them uses.
+fn uses_of_modules(folders: &[PathBuf]) -> Result<BTreeMap<String, BTreeSet<String>>> {
+    let mut uses = BTreeMap::new();
+    for folder in folders {
+        uses.extend(imported_names(folder)?);
+    }
+    let modules: BTreeSet<_> = uses.keys().cloned().collect();
+    uses.values_mut().for_each(|used| used.retain(|name| modules.contains(name)));
+    Ok(uses)
+}
+
+/// The modules of the package in `folder`, and the names that follow `crate::` in each of them.
+fn imported_names(folder: &Path) -> Result<BTreeMap<String, BTreeSet<String>>> {
     let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for path in files(folder, "rs")? {
         let inside = path.strip_prefix(folder)?;
@@ -106,8 +119,6 @@ fn uses_of_modules(folder: &Path) -> Result<BTreeMap<String, BTreeSet<String>>> 
             used.extend(names.into_iter().map(name).filter(|name| *name != module));
         }
     }
-    let modules: BTreeSet<_> = uses.keys().cloned().collect();
-    uses.values_mut().for_each(|used| used.retain(|name| modules.contains(name)));
     Ok(uses)
 }
 
@@ -134,15 +145,18 @@ fn modules_have_no_import_cycle() -> Result<()> {
     let sources: BTreeSet<_> = crate_roots.map(|path| path.with_file_name("")).collect();
     ensure!(sources.len() >= 9, "found only {sources:?}");
     let libraries = ["tests/support", "tests/simulation"].map(|folder| root().join(folder));
-    for folder in sources.iter().chain(&libraries) {
-        let uses = uses_of_modules(folder)?;
-        ensure!(
-            uses.values().any(|used| !used.is_empty()),
-            "{}: no import was read",
-            shown(folder)
-        );
+    let announcer_rules = ANNOUNCER_RULES.map(|folder| root().join(folder));
+    let mut groups = vec![announcer_rules.to_vec()];
+    for folder in sources.into_iter().chain(libraries) {
+        if !announcer_rules.contains(&folder) {
+            groups.push(vec![folder]);
+        }
+    }
+    for folders in groups {
+        let uses = uses_of_modules(&folders)?;
+        ensure!(uses.values().any(|used| !used.is_empty()), "{folders:?}: no import was read");
         let cycles = cycles(uses);
-        ensure!(cycles.is_empty(), "{}: {cycles:?}", shown(folder));
+        ensure!(cycles.is_empty(), "{folders:?}: {cycles:?}");
     }
     Ok(())
 }
@@ -150,7 +164,7 @@ fn modules_have_no_import_cycle() -> Result<()> {
 #[test]
 fn imports_point_from_the_planner_to_features_to_model_and_wire() -> Result<()> {
     let above_features = ["doctor", "planner", "status", "manifest", "kernel_features"];
-    for (module, used) in uses_of_modules(&root().join("announcer/core/src"))? {
+    for (module, used) in uses_of_modules(&ANNOUNCER_RULES.map(|folder| root().join(folder)))? {
         let is_allowed = |name: &String| match module.as_str() {
             "model" => false,
             "wire" => name == "model",
@@ -163,7 +177,7 @@ fn imports_point_from_the_planner_to_features_to_model_and_wire() -> Result<()> 
 
 #[test]
 fn controller_and_access_to_kernel_and_kubernetes_use_no_feature() -> Result<()> {
-    let uses = uses_of_modules(&root().join("announcer/src"))?;
+    let uses = uses_of_modules(&[root().join("announcer/src")])?;
     let rules = [
         ("net", &[][..]),
         ("k8s", &["config"]),
@@ -220,11 +234,13 @@ fn pure_packages_depend_on_no_io_and_not_on_each_other() -> Result<()> {
                 .iter()
                 .any(|acting| name == *acting || name.starts_with(&format!("{acting}-")));
             assert!(!acts, "{package} lists {name}, which acts");
-            let sees = name == "ipam"
-                || name == "announcer-core"
-                || name == "announcer"
-                || name == "cloud-provider";
-            assert!(!sees, "{package} lists {name}: a pure package depends on types only");
+            let is_below = package.starts_with("announcer/") && name.starts_with("announcer-");
+            let is_of_a_program =
+                name == "ipam" || name == "cloud-provider" || name.starts_with("announcer");
+            assert!(
+                is_below || !is_of_a_program,
+                "{package} lists {name}: it may use only types, and pure packages of its own program"
+            );
         }
     }
     Ok(())

@@ -4,7 +4,9 @@
 //!   doctor, status, planner  ->  features  ->  model, wire
 //! ```
 //!
-//! Features do not import each other.
+//! Features do not import each other. The re-exported modules are in packages of their own, so that their unit tests compile without the rest.
+
+pub use announcer_base::{model, wire};
 
 pub mod address_probes;
 pub mod balancer;
@@ -25,7 +27,6 @@ pub mod kernel_features;
 pub mod leases;
 pub mod lost_nodes;
 pub mod manifest;
-pub mod model;
 pub mod planner;
 pub mod pool_networks;
 pub mod port_filter;
@@ -35,4 +36,3 @@ pub mod restart_check;
 pub mod status;
 pub mod subnets;
 pub mod vip;
-pub mod wire;

@@ -1,0 +1,129 @@
+//! How the addresses of a Service are announced. Rules about Services read this, and not the mode of the process.
+
+use crate::model::config::{Config, OwnershipMode};
+use crate::model::pools::AnnouncedPool;
+use crate::model::state::State;
+use std::sync::Arc;
+use types::pools::AnnounceMode;
+
+/// How the addresses of Services that move together are announced.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "the ways can be combined")]
+pub struct Announcement {
+    /// The owner answers ARP and NDP for them.
+    pub layer2: bool,
+    /// They are advertised to BGP peers.
+    pub bgp: bool,
+    /// They get a route in the kernel table.
+    pub routing_table: bool,
+    /// A cloud routes them to the owner.
+    pub cloud: bool,
+    /// They are the addresses of the control plane, which announces them whatever Services do.
+    pub by_control_plane: bool,
+    /// How many nodes announce them.
+    pub ownership: OwnershipMode,
+    /// Their pool, if it has announcement fields.
+    pub pool: Option<Arc<AnnouncedPool>>,
+}
+
+impl Announcement {
+    /// Returns how Services with addresses of `pool` are announced. The settings decide what the pool does not say.
+    pub fn resolve(config: &Config, pool: Option<&Arc<AnnouncedPool>>, has_egress: bool) -> Self {
+        let mut announcement = Self {
+            layer2: config.arp,
+            bgp: config.bgp.is_some(),
+            routing_table: config.routing_table.is_some(),
+            cloud: config.routed_by_cloud,
+            by_control_plane: false,
+            ownership: config.ownership_mode,
+            pool: pool.cloned(),
+        };
+        let can_elect = config.hellos || announcement.has_owner();
+        if let Some(mode) = pool.and_then(|pool| pool.announcement.announce) {
+            announcement.layer2 = mode.has_layer2();
+            announcement.bgp = mode.has_bgp();
+            announcement.routing_table = false;
+            announcement.cloud = false;
+            if !announcement.layer2 {
+                announcement.ownership = OwnershipMode::AllNodes;
+            } else if !announcement.has_owner() {
+                // Only one node may answer ARP and NDP.
+                announcement.ownership = OwnershipMode::Single;
+            }
+        }
+        // Egress needs one owner even with ECMP: the owner forwards return traffic by port.
+        if has_egress && can_elect && announcement.is_announced() {
+            announcement.ownership = OwnershipMode::PerService;
+        }
+        announcement
+    }
+
+    /// Returns how Services without such a pool and without egress are announced.
+    pub fn by_settings(config: &Config) -> Self {
+        Self::resolve(config, None, false)
+    }
+
+    /// Returns the announcement of Services on the control-plane address, which get only a status.
+    pub const fn of_control_plane() -> Self {
+        Self {
+            layer2: false,
+            bgp: false,
+            routing_table: false,
+            cloud: false,
+            by_control_plane: true,
+            ownership: OwnershipMode::AllNodes,
+            pool: None,
+        }
+    }
+
+    /// Returns the announcement of the settings and that of each pool, with or without Services.
+    pub fn all(state: &State, config: &Config) -> Vec<Self> {
+        let mut all = vec![Self::by_settings(config)];
+        for pool in state.cluster.pools.announced() {
+            all.push(Self::resolve(config, Some(pool), false));
+        }
+        all
+    }
+
+    /// Returns whether one node is elected for them.
+    pub fn has_owner(&self) -> bool {
+        self.ownership != OwnershipMode::AllNodes
+    }
+
+    /// Returns the value of `announce` in their pool.
+    pub fn pool_mode(&self) -> Option<AnnounceMode> {
+        self.pool.as_ref()?.announcement.announce
+    }
+
+    /// Returns `false` if they only go into the status, and another program or the control plane announces them.
+    pub fn is_announced(&self) -> bool {
+        self.pool_mode() != Some(AnnounceMode::None) && !self.by_control_plane
+    }
+
+    /// Returns whether they are reached by routes alone.
+    pub fn is_routed(&self) -> bool {
+        !self.layer2 && self.is_announced()
+    }
+
+    /// Returns whether this program has routes to them, in BGP or in the kernel table.
+    pub const fn has_routes(&self) -> bool {
+        self.bgp || self.routing_table
+    }
+
+    /// Returns whether they belong on nodes that have their subnet. With a gateway or a cloud, nodes need no address there.
+    pub fn prefers_own_subnet(&self) -> bool {
+        let has_gateway =
+            self.pool.as_ref().is_some_and(|pool| !pool.announcement.gateways.is_empty());
+        self.layer2 && !self.cloud && !has_gateway
+    }
+
+    /// Returns their pool if that decides the interface for ARP and NDP, so that annotations cannot.
+    pub fn pool_with_interface(&self) -> Option<&AnnouncedPool> {
+        let pool = self.pool.as_deref()?;
+        let fields = &pool.announcement;
+        // A gateway is on one interface, even if that is the default one.
+        let has_interface =
+            fields.interface.is_some() || fields.vlan.is_some() || !fields.gateways.is_empty();
+        if self.layer2 && has_interface { Some(pool) } else { None }
+    }
+}

@@ -1,0 +1,188 @@
+//! Families and names of our tables.
+
+use std::fmt::{self, Display};
+use types::address::Family;
+
+/// Family of a table (`NFPROTO_*`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum TableFamily {
+    /// Hooks of IPv4.
+    Ip = 2,
+    /// Hooks of ARP.
+    Arp = 3,
+    /// Hooks of a single network device.
+    #[default]
+    Netdev = 5,
+    /// Hooks of bridges.
+    Bridge = 7,
+    /// Hooks of IPv6.
+    Ip6 = 10,
+}
+
+impl From<Family> for TableFamily {
+    fn from(family: Family) -> Self {
+        match family {
+            Family::V4 => Self::Ip,
+            Family::V6 => Self::Ip6,
+        }
+    }
+}
+
+/// Purpose of a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TableKind {
+    /// Built by `announcer_core::fence::table`.
+    Fence,
+    /// Built by `announcer_core::port_filter`.
+    PortFilter,
+    /// Built by `announcer_core::forwarding::table`.
+    ForwardingA,
+    /// The same; the two replace each other in turns.
+    ForwardingB,
+    /// Built by `announcer_core::dsr::table`.
+    SteeringA,
+    /// The same; the two replace each other in turns.
+    SteeringB,
+    /// Built by `announcer_core::egress::table`.
+    EgressA,
+    /// The same; the two replace each other in turns.
+    EgressB,
+    /// Built by `announcer_core::pool_networks::table`.
+    GatewayA,
+    /// The same; the two replace each other in turns.
+    GatewayB,
+    /// Built by `announcer_core::lost_nodes::table`.
+    LostNodesA,
+    /// The same; the two replace each other in turns.
+    LostNodesB,
+    /// Built by `announcer_core::dhcp::mac_translation`.
+    MacTranslation,
+    /// Built by `announcer_core::balancer::redirect`.
+    Redirect,
+    /// Built by `announcer_core::balancer::connection_counters`.
+    ConnectionCounters,
+}
+
+impl TableKind {
+    /// Returns the families in which there may be such tables.
+    #[must_use]
+    pub const fn families(self) -> &'static [TableFamily] {
+        match self {
+            Self::Fence => &[TableFamily::Netdev, TableFamily::Arp, TableFamily::Ip6],
+            Self::PortFilter => &[TableFamily::Netdev],
+            Self::SteeringA | Self::SteeringB => {
+                &[TableFamily::Netdev, TableFamily::Ip, TableFamily::Ip6]
+            }
+            Self::MacTranslation => &[TableFamily::Netdev, TableFamily::Bridge],
+            Self::ForwardingA
+            | Self::ForwardingB
+            | Self::EgressA
+            | Self::EgressB
+            | Self::GatewayA
+            | Self::GatewayB
+            | Self::LostNodesA
+            | Self::LostNodesB
+            | Self::Redirect
+            | Self::ConnectionCounters => &[TableFamily::Ip, TableFamily::Ip6],
+        }
+    }
+
+    /// Common prefix of the names of all such tables; no prefix is the start of another.
+    const fn prefix(self) -> &'static str {
+        match self {
+            Self::Fence => "kube-vip-",
+            Self::PortFilter => "kube-vip.ports-",
+            Self::MacTranslation => "kube-vip.macs-",
+            // 0.2.0 has "kube-vip.redirect-", and cannot replace a table that has no owner.
+            Self::Redirect => "kube-vip.nat-",
+            Self::ConnectionCounters => "kube-vip.counters-",
+            Self::SteeringA => "kube-vip.dsr.a-",
+            Self::SteeringB => "kube-vip.dsr.b-",
+            Self::EgressA => "kube-vip.egress.a-",
+            Self::EgressB => "kube-vip.egress.b-",
+            Self::GatewayA => "kube-vip.gateway.a-",
+            Self::GatewayB => "kube-vip.gateway.b-",
+            Self::LostNodesA => "kube-vip.lost.a-",
+            Self::LostNodesB => "kube-vip.lost.b-",
+            Self::ForwardingA => "kube-vip.forward.a-",
+            Self::ForwardingB => "kube-vip.forward.b-",
+        }
+    }
+}
+
+/// Separates instance and interface; it cannot occur in interface names.
+const SEPARATOR: char = '/';
+/// Maximum length of a table name and of an interface name in the kernel, without the NUL.
+const MAX_TABLE_NAME: usize = 255;
+const MAX_INTERFACE_NAME: usize = 15;
+
+/// Name of a table, unique for its kind, the instance of this program and the interface, so that two instances on a
+/// node do not touch each other's tables.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TableName {
+    /// The name in the kernel.
+    pub table: String,
+    /// The interface that it is for.
+    pub interface: String,
+}
+
+/// Error of [`TableName::new`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum TableNameError {
+    /// Not a valid interface name.
+    #[error("{0:?} is not a valid interface name")]
+    Interface(String),
+    /// The instance name is empty, too long, or contains a NUL.
+    #[error("instance name {0:?} cannot be used in an nftables table name")]
+    Instance(String),
+}
+
+impl TableName {
+    /// Creates the name of the table of `instance` on `interface`.
+    ///
+    /// # Errors
+    /// [`TableNameError`] if the kernel would reject the name.
+    pub fn new(kind: TableKind, instance: &str, interface: &str) -> Result<Self, TableNameError> {
+        let is_invalid = |c: char| c == SEPARATOR || c == '\0' || c.is_whitespace();
+        if interface.is_empty()
+            || interface.len() > MAX_INTERFACE_NAME
+            || interface.contains(is_invalid)
+        {
+            return Err(TableNameError::Interface(interface.to_owned()));
+        }
+        let table = format!("{}{instance}{SEPARATOR}{interface}", kind.prefix());
+        if instance.is_empty() || table.len() > MAX_TABLE_NAME || instance.contains('\0') {
+            return Err(TableNameError::Instance(instance.to_owned()));
+        }
+        Ok(Self { table, interface: interface.to_owned() })
+    }
+
+    /// Parses the name of an existing table; `None` if it belongs to another instance or program, or is of another
+    /// kind.
+    #[must_use]
+    pub fn parse(kind: TableKind, instance: &str, table: &str) -> Option<Self> {
+        let rest = table.strip_prefix(kind.prefix())?.strip_prefix(instance)?;
+        Self::new(kind, instance, rest.strip_prefix(SEPARATOR)?).ok()
+    }
+
+    /// Name of the table.
+    #[must_use]
+    pub fn table(&self) -> &str {
+        &self.table
+    }
+
+    /// Interface that the table is attached to.
+    #[must_use]
+    pub fn interface(&self) -> &str {
+        &self.interface
+    }
+}
+
+impl Display for TableName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.table)
+    }
+}
+
+#[cfg(test)]
+mod tests;
