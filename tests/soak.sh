@@ -95,7 +95,7 @@ netns_tests_in_vm() {
 # Runs the unit tests of the packages with property tests, with other seeds than that of .cargo/config.toml.
 vary_property_seeds() {
   local round seed
-  local command=(tests/test.sh announcer_base:: announcer_core:: ipam:: shared:: types::)
+  local command=(tests/test.sh announcer_base:: announcer_core:: announcer_election:: ipam:: shared:: types::)
   for ((round = 1; round <= ${PROPERTY_SEEDS:-20}; round++)); do
     seed=$((RANDOM << 15 | RANDOM))
     say "round $round, seed $seed"

@@ -16,9 +16,16 @@ use std::path::{Path, PathBuf};
 use tests::local::root;
 
 /// Packages that decide and never act.
-const PURE: [&str; 4] = ["shared/types", "cloud-provider/ipam", "announcer/base", "announcer/core"];
+const PURE: [&str; 5] = [
+    "shared/types",
+    "cloud-provider/ipam",
+    "announcer/base",
+    "announcer/election",
+    "announcer/core",
+];
 /// The sources of the announcer's pure packages. Each names the modules of those below it by `crate::`, so their imports are checked together.
-const ANNOUNCER_RULES: [&str; 2] = ["announcer/base/src", "announcer/core/src"];
+const ANNOUNCER_RULES: [&str; 3] =
+    ["announcer/base/src", "announcer/election/src", "announcer/core/src"];
 /// Crates that reach outside, and what begins like them.
 const ACTING_CRATES: [&str; 12] = [
     "tokio",
@@ -316,7 +323,7 @@ fn committed_manifest_equals_the_printed_one() -> Result<()> {
 
 #[test]
 fn hello_diagram_in_the_manual_equals_the_one_in_the_code() -> Result<()> {
-    let code = read(&root().join("announcer/core/src/election/frame.rs"))?;
+    let code = read(&root().join("announcer/election/src/election/frame.rs"))?;
     let in_code = code.lines().filter_map(|line| line.strip_prefix("//! "));
     let drawn = |line: &&str| line.starts_with(['|', '+']);
     let in_code: Vec<_> = in_code.filter(drawn).collect();

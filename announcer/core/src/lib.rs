@@ -7,6 +7,7 @@
 //! Features do not import each other. The re-exported modules are in packages of their own, so that their unit tests compile without the rest.
 
 pub use announcer_base::{model, wire};
+pub use announcer_election::{election, leases};
 
 pub mod address_probes;
 pub mod balancer;
@@ -19,12 +20,10 @@ pub mod dns;
 pub mod doctor;
 pub mod dsr;
 pub mod egress;
-pub mod election;
 pub mod fence;
 pub mod forwarding;
 pub mod health;
 pub mod kernel_features;
-pub mod leases;
 pub mod lost_nodes;
 pub mod manifest;
 pub mod planner;

@@ -1,6 +1,6 @@
 //! The tables of options, with flags, environment variables and file keys named exactly as in kube-vip.
 //!
-//! Each feature defines its options in `announcer/core/src/<feature>/options.rs`. General ones, and those whose types come
+//! Each feature defines its options in the `options.rs` of its pure folder. General ones, and those whose types come
 //! from `shared`, are defined in the files beside this one.
 
 use crate::config::{control_plane, process, services};

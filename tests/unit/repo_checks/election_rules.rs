@@ -9,7 +9,7 @@ const PAGE: &str = "docs/development/election.md";
 
 /// Returns the code of the election, without its tests.
 fn code() -> Result<String> {
-    let folder = root().join("announcer/core/src/election");
+    let folder = root().join("announcer/election/src/election");
     let mut code = read(&folder.with_extension("rs"))?;
     for file in files(&folder, "rs")? {
         if file.parent() == Some(&folder) && !file.ends_with("tests.rs") {
