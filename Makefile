@@ -38,10 +38,10 @@ check: ## format, clippy, and the unit tests; needs no root
 	@tests/lint.sh format clippy
 	@tests/test.sh --check
 
-test: ## unit tests, simulations, labs with real peers, and a real cluster; as root for all of them
+test: ## unit tests, a few seeds, a lab for each feature, and a real cluster; as root for all of them
 	@tests/test.sh
 
-test-extended: ## lints, other kernels, packaging, faults of a cluster, three control planes
+test-extended: ## all other labs and seeds, upgrades, other kernels, packaging, lints
 	@tests/test.sh --extended
 
 soak: ## long test runs and other platforms; PART=seeds runs one part, PART=list names them

@@ -2,7 +2,8 @@
 # setup.sh: gets the third-party programs that tests need (docs/development/test-setup.md).
 #
 #   path               print the folders to put before PATH
-#   check              say what this machine lacks, and what will be installed; fails only if nothing can be compiled
+#   check [extended]   say what this machine lacks, and what will be installed; fails only if nothing can be compiled
+#   check demo         the same, but it also fails if no cluster can be started
 #   fetch [extended]   get all that can be had, for `make test` or also for `make test-extended`; goes on after a failure
 #   missing            print a line "KEY<TAB>what is lacking; remedy" for each kind of thing that is not usable
 #
@@ -20,10 +21,18 @@ KEYS=(root tools servers network-managers kubernetes old-kubernetes cluster helm
 check() {
   local compilers all packages
   compilers=$(lacking_compilers)
-  all=$(echo "$compilers" && obstacles)
+  all=$(
+    echo "$compilers"
+    obstacles
+    [[ ${1:-} != extended ]] || extended_obstacles
+  )
   if [[ -n $all ]]; then
     echo 'This machine lacks:'
     sed '/^$/d; s/^/  - /; s/; /: /' <<<"$all"
+  fi
+  # Tests run what they can. A demo is nothing without its cluster.
+  if [[ ${1:-} == demo && -n $(cluster_obstacles) ]]; then
+    die 'the demo starts a cluster, which needs root, namespaces and cgroups; "cargo test" needs none of them'
   fi
   packages=$(packages_to_install | xargs)
   if [[ -n $packages ]] && can_install; then
@@ -44,16 +53,16 @@ fetch() {
   local name
   [[ -n ${COMPILE_TOOLS:-} ]] || export PACKAGES_ONLY=1
   attempt 'some tools' install_tools
-  for name in tools cluster servers network-managers; do attempt "the packages for $name" unpack_set "$name"; done
+  for name in tools cluster servers; do attempt "the packages for $name" unpack_set "$name"; done
   attempt Kubernetes fetch_kubernetes
-  for name in helm prometheus promtool; do attempt "$name" tools/program.sh "$name"; done
-  if tests/released.sh --available last; then attempt 'the last release' tests/released.sh last; fi
 }
 
 fetch_extended() {
   local name
   fetch
-  for name in packaging lint; do attempt "the packages for $name" unpack_set "$name"; done
+  for name in helm prometheus promtool; do attempt "$name" tools/program.sh "$name"; done
+  if tests/released.sh --available last; then attempt 'the last release' tests/released.sh last; fi
+  for name in network-managers packaging lint; do attempt "the packages for $name" unpack_set "$name"; done
   if [[ -z $(kernel_obstacle) ]]; then
     attempt qemu unpack_set vm
     attempt 'a kernel for qemu' unpack_kernel
@@ -70,7 +79,7 @@ missing() {
 
 case $* in
   path) echo "$TEST_PATH" ;;
-  check) check ;;
+  check | 'check extended' | 'check demo') check "${2:-}" ;;
   fetch | 'fetch ') fetch ;;
   'fetch extended') fetch_extended ;;
   missing) missing ;;

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# soak.sh [PART...]: what repeats `make test` with more counts or on another platform, with the programs as they are released; or these
+# soak.sh [PART...]: what repeats tests with more counts or on another platform, with the programs as they are released; or these
 # parts of it. A part builds what it needs. One that fails does not stop the others; the run ends with a list of all failures. The output
 # of each part is kept in target/soak.
 set -euo pipefail
@@ -15,6 +15,7 @@ ALSO=() # tests beside the scenario of networks
 PARTS=(
   'seeds          SEEDS (100000) runs of the simulations'
   'properties     the property tests with PROPERTY_SEEDS (20) random seeds'
+  'cargo-test     plain cargo test without root, CARGO_TEST_RUNS (3) times'
   'providers      STOPS (300) stops of one of two cloud providers'
   'faults         FAULTS (300) faults on a segment alone'
   'walk           WALK_SEEDS (1 to 10) walks of WALK_STEPS (150) edits and faults on real processes, WALKS_AT_ONCE (2) side by side'
@@ -42,9 +43,9 @@ PARTS=(
 
 build() { make --no-print-directory "$@"; }
 
-# test_program TARGET: prints the program with the tests of that target, from the one build of the tests.
+# test_program TARGET: prints the program with the tests of that target, from the build of `make test-extended`.
 test_program() {
-  tests/build.sh >&2
+  tests/build.sh extended >&2
   sed -n 's/.*"name":"'"$1"'".*"executable":"\([^"]*\/deps\/[^"]*\)".*/\1/p' target/test/artifacts.json
 }
 
@@ -95,7 +96,7 @@ netns_tests_in_vm() {
 # Runs the unit tests of the packages with property tests, with other seeds than that of .cargo/config.toml.
 vary_property_seeds() {
   local round seed
-  local command=(tests/test.sh announcer_base:: announcer_core:: announcer_election:: ipam:: shared:: types::)
+  local command=(cargo test --locked --quiet --config tests/optimised.toml --lib --package={announcer-{base,core,election},ipam,shared,types})
   for ((round = 1; round <= ${PROPERTY_SEEDS:-20}; round++)); do
     seed=$((RANDOM << 15 | RANDOM))
     say "round $round, seed $seed"
@@ -103,6 +104,24 @@ vary_property_seeds() {
       echo "the soak stops at seed $seed; again with: PROPTEST_RNG_SEED=$seed ${command[*]}"
       return 1
     fi
+  done
+}
+
+# Under cargo the tests of a program share a process, and under our runner they do not. Root compiles them, because its Rust may be closed
+# to other users; they run as nobody, without the programs of tests/setup.sh.
+plain_cargo_test() {
+  local round runner
+  unset KUBE_VIP_BIN_DIR KUBE_VIP_IMAGES # the programs are those that cargo builds
+  if ((EUID == 0)); then
+    local as_nobody=(setpriv --reuid=65534 --regid=65534 --clear-groups env HOME=/nowhere PATH=/usr/bin:/bin)
+    "${as_nobody[@]}" test -r "$PWD/Cargo.toml" || die "only root can read $PWD; run this part in a clone that others can read"
+    runner=CARGO_TARGET_$(rustc --print host-tuple | tr 'a-z-' 'A-Z_')_RUNNER
+    export "$runner=${as_nobody[*]}"
+  fi
+  for ((round = 1; round <= ${CARGO_TEST_RUNS:-3}; round++)); do
+    say "round $round"
+    # More threads than a small machine would take, so that more tests meet.
+    RUST_TEST_THREADS=8 cargo test --locked --quiet --no-fail-fast
   done
 }
 
@@ -141,6 +160,7 @@ run() {
   case $1 in
     seeds) cargo run --locked --release --package simulation --bin seeds -- "$OUTPUT/seeds-progress.json" ;;
     properties) vary_property_seeds ;;
+    cargo-test) plain_cargo_test ;;
     providers | faults)
       "$BED" build
       build static tools

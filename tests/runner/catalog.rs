@@ -16,7 +16,10 @@ const SCRIPTS: [(&str, &str); 8] = [
     ("lint::shell", "tests/lint.sh shell"),
     ("lint::workflows", "tests/lint.sh workflows"),
     ("lint::dependencies", "tests/lint.sh dependencies"),
-    ("doctests::all", "packaging/cargo.sh native test --workspace --locked --doc"),
+    (
+        "doctests::all",
+        "packaging/cargo.sh native test --workspace --locked --doc --config tests/optimised.toml",
+    ),
     ("bed::leaves_nothing_behind", "tests/bed/leaves-nothing.sh"),
 ];
 
@@ -40,6 +43,7 @@ struct Artifact {
 #[derive(Deserialize)]
 struct Target {
     name: String,
+    kind: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -69,12 +73,17 @@ pub(crate) async fn all() -> Result<Vec<Test>> {
 
 async fn tests_of(artifact: &Artifact) -> Result<Vec<Test>> {
     let folder = artifact.manifest_path.parent().unwrap_or(Path::new("."));
-    let mut program = artifact.target.name.replace('-', "_");
+    // A test has one name, whether it was compiled with all others or only with those of `make test`.
+    let mut program = artifact.target.name.trim_end_matches("-quick").replace('-', "_");
     // The test programs of these packages have general names, such as `documentation`.
     for package in ["announcer", "cloud_provider", "kubectl_vip"] {
         if folder.ends_with(package.replace('_', "-")) && program != package {
             program = format!("{package}::{program}");
         }
+    }
+    // The long runs have the name of this library, and another tier than unit tests.
+    if program == "simulation" && artifact.target.kind == ["lib"] {
+        program.push_str("_lib");
     }
     let mut command = Command::new(&artifact.executable);
     command.args(["--list", "--format=terse"]);

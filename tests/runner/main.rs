@@ -26,6 +26,8 @@ const USAGE: &str = "usage: tests/test.sh [--extended] [--list] [--repeat COUNT]
 
 struct Options {
     selection: Selection,
+    /// The tests are those of the optimised build.
+    is_extended: bool,
     only_lists: bool,
     repetitions: usize,
 }
@@ -58,17 +60,35 @@ async fn main() -> Result<ExitCode> {
     let times = format!("target/test/logs/{name}.tsv");
     std::fs::write(&times, report.times())?;
     println!("Seconds and processor time of each test: {times}");
-    print!("{}", report.summary(runnable.len()));
+    print!("{}", report.summary(runnable.len(), command_with_same_build(&options)));
     Ok(if report.is_success(runnable.len()) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
+/// Returns the command that runs a test by its name, without compiling the programs again.
+fn command_with_same_build(options: &Options) -> &'static str {
+    if options.is_extended {
+        "tests/test.sh --extended"
+    } else if std::env::var("CARGO_INCREMENTAL").is_ok_and(|value| value == "0") {
+        "CARGO_INCREMENTAL=0 tests/test.sh"
+    } else {
+        "tests/test.sh"
+    }
+}
+
 fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
-    let mut options =
-        Options { selection: Selection::Tier(Tier::Test), only_lists: false, repetitions: 1 };
+    let mut options = Options {
+        selection: Selection::Tier(Tier::Test),
+        is_extended: false,
+        only_lists: false,
+        repetitions: 1,
+    };
     let mut names = Vec::new();
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
-            "--extended" => options.selection = Selection::Tier(Tier::Extended),
+            "--extended" => {
+                options.selection = Selection::Tier(Tier::Extended);
+                options.is_extended = true;
+            }
             "--check" => options.selection = Selection::Check,
             "--list" => options.only_lists = true,
             "--repeat" => {

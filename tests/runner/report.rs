@@ -78,8 +78,8 @@ impl Report {
         planned > 0 && self.passed() == planned
     }
 
-    /// The last lines of a run.
-    pub(crate) fn summary(&self, planned: usize) -> String {
+    /// The last lines of a run. `command` runs a test by its name, with the same build.
+    pub(crate) fn summary(&self, planned: usize, command: &str) -> String {
         let outcomes = self.outcomes.borrow();
         let failed = outcomes.len() - self.passed();
         let mut text = String::new();
@@ -87,7 +87,7 @@ impl Report {
             text += "\nThese tests failed; each command repeats one of them:\n";
         }
         for (name, outcome) in outcomes.iter().filter(|(_, outcome)| !outcome.has_passed) {
-            text += &format!("  tests/test.sh {name}\n      log: {}\n", outcome.log.display());
+            text += &format!("  {command} {name}\n      log: {}\n", outcome.log.display());
             // Of a run in CI, often only these last lines are kept.
             let log = std::fs::read(&outcome.log).unwrap_or_default();
             for line in error_lines(&String::from_utf8_lossy(&log)) {
@@ -138,7 +138,7 @@ mod tests {
         for (name, has_passed) in [("a::one", false), ("a::two", true), ("b::three", false)] {
             report.add(name, outcome(has_passed));
         }
-        let summary = report.summary(3);
+        let summary = report.summary(3, "tests/test.sh");
         let commands: Vec<_> = summary.lines().filter(|line| line.contains("test.sh")).collect();
         assert_eq!(commands, ["  tests/test.sh a::one", "  tests/test.sh b::three"]);
         assert!(summary.ends_with("test: 1 passed, 2 failed, 0 skipped\n"), "{summary}");
@@ -152,7 +152,7 @@ mod tests {
             report.add("a::one", outcome(true));
             report.skip("not root; use sudo");
             report.skip("not root; use sudo");
-            assert!(report.summary(1).contains("2  not root; use sudo"));
+            assert!(report.summary(1, "tests/test.sh").contains("2  not root; use sudo"));
             assert_eq!(report.is_success(1), !requires_all);
         }
     }
@@ -163,6 +163,6 @@ mod tests {
         assert!(!report.is_success(0));
         report.add("a::one", outcome(true));
         assert!(!report.is_success(2));
-        assert!(report.summary(2).contains("1  the run was interrupted"));
+        assert!(report.summary(2, "tests/test.sh").contains("1  the run was interrupted"));
     }
 }

@@ -41,6 +41,16 @@ impl Selection {
         }
     }
 
+    /// Returns whether tests/build.sh has compiled all tests of `tier` for this selection.
+    fn has_compiled(&self, tier: Tier) -> bool {
+        match self {
+            Self::Tier(Tier::Test) | Self::Check => matches!(tier, Tier::Test | Tier::Both),
+            Self::Tier(_) => tier != Tier::Test,
+            // Names can be run with either build.
+            Self::Names(_) => false,
+        }
+    }
+
     fn includes(&self, job: &Job) -> bool {
         let name = &job.test.name;
         match self {
@@ -120,7 +130,7 @@ impl Suites {
     /// The selected tests, in the order in which they start.
     pub(crate) fn select(&self, tests: Vec<Test>, selection: &Selection) -> Result<Vec<Job>> {
         // After a test is renamed it would change its tier unnoticed.
-        for rule in &self.rules {
+        for rule in self.rules.iter().filter(|rule| selection.has_compiled(rule.tier)) {
             let is_used = tests.iter().any(|test| rule.matches(test));
             ensure!(is_used, "tests/suites.txt: {} matches no test", rule.pattern);
         }
@@ -203,6 +213,20 @@ mod tests {
         let selection = Selection::Names(vec!["ipam".into(), "segmnet".into()]);
         let error = select(RULES, &selection).unwrap_err().to_string();
         assert!(error.contains("\"segmnet\" selects no test"), "{error}");
+    }
+
+    #[test]
+    fn every_rule_is_checked_by_a_tier_that_compiles_its_tests() {
+        for (tier, expected) in [
+            ("test", [true, false]),
+            ("both", [true, true]),
+            ("extended", [false, true]),
+            ("soak", [false, true]),
+        ] {
+            let rules = format!("{tier} lab gone::\ntest lab *");
+            let fails = |run: Tier| select(&rules, &Selection::Tier(run)).is_err();
+            assert_eq!([fails(Tier::Test), fails(Tier::Extended)], expected, "{tier}");
+        }
     }
 
     #[test]

@@ -13,7 +13,7 @@ lacking() {
       lacking_set tools fetch
       ;;
     servers) PATH=$PATH:/usr/lib/frr:/usr/libexec/frr:/usr/lib/systemd lacking_set servers fetch ;;
-    network-managers) lacking_set network-managers fetch ;;
+    network-managers) lacking_set network-managers 'fetch extended' ;;
     kubernetes) has_kubernetes || echo "etcd, kube-apiserver and kubectl; $(kubernetes_remedy fetch)" ;;
     old-kubernetes) with_oldest has_kubernetes || echo "the oldest supported Kubernetes; $(kubernetes_remedy 'fetch extended')" ;;
     cluster)
@@ -23,10 +23,10 @@ lacking() {
       lacking_set cluster fetch
       cni_folder >/dev/null || echo "the CNI plugins; $(apt_remedy fetch)"
       ;;
-    helm) lacking_program helm fetch ;;
+    helm) lacking_program helm 'fetch extended' ;;
     prometheus)
-      lacking_program prometheus fetch
-      has_program promtool || echo "promtool; $(apt_remedy fetch)"
+      lacking_program prometheus 'fetch extended'
+      has_program promtool || echo "promtool; $(apt_remedy 'fetch extended')"
       ;;
     release) tests/released.sh --cached last || release_remedy ;;
     vm)
@@ -106,19 +106,19 @@ lacking_installed() {
 
 lacking_root() {
   if ((EUID != 0)); then
-    echo 'root; run the tests as root, with cargo on the PATH'
+    echo 'root; run the command as root, with cargo on the PATH'
   elif ! unshare --net --mount true 2>/dev/null; then
-    echo 'network and mount namespaces; run the tests in a virtual machine or a privileged container'
+    echo 'network and mount namespaces; run the command in a virtual machine or a privileged container'
   fi
 }
 
 lacking_cgroups() {
   local root=/sys/fs/cgroup
   [[ -e $root/cgroup.controllers ]] || root=$root/cpu # version 1
-  [[ -w $root/cgroup.procs ]] || echo 'writable cgroups; run the tests as root, in a virtual machine or a privileged container if need be'
+  [[ -w $root/cgroup.procs ]] || echo 'writable cgroups; run the command as root, in a virtual machine or a privileged container if need be'
 }
 
-# Without any of these nothing can be compiled: the one build of the tests is static.
+# Without any of these nothing can be compiled: the tests are linked statically.
 lacking_compilers() {
   cargo --version &>/dev/null || echo 'Rust; install it with rustup, and put cargo on the PATH'
   if ! type -P cc >/dev/null; then
@@ -128,15 +128,26 @@ lacking_compilers() {
   fi
 }
 
-# obstacles: what `fetch` cannot mend.
-obstacles() {
+cluster_obstacles() {
   lacking_root
   ((EUID != 0)) || lacking_cgroups
+}
+
+can_get_programs() { conda_client >/dev/null || [[ -n ${COMPILE_TOOLS:-} ]]; }
+
+# obstacles: what `fetch` cannot mend.
+obstacles() {
+  cluster_obstacles
   has_apt || echo "apt, for servers and tools; install them by hand ($MANUAL)"
   can_install || lacking_installed
-  if ! conda_client >/dev/null && [[ -z ${COMPILE_TOOLS:-} ]]; then
-    { has_kubernetes && has_program helm && has_program prometheus; } || echo "a conda client, for Kubernetes, Helm and Prometheus; $WITHOUT_CONDA"
+  can_get_programs || has_kubernetes || echo "a conda client, for Kubernetes; $WITHOUT_CONDA"
+}
+
+# extended_obstacles: the same for what `fetch extended` adds.
+extended_obstacles() {
+  if ! can_get_programs; then
+    { has_program helm && has_program prometheus; } || echo "a conda client, for Helm and Prometheus; $WITHOUT_CONDA"
   fi
   tests/released.sh --available last || release_remedy
-  kernel_obstacle | sed 's/;/ (make test-extended only);/'
+  kernel_obstacle
 }

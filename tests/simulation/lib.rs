@@ -16,6 +16,7 @@
 pub mod allocation;
 pub mod bgp;
 pub mod candidate;
+pub mod catalog;
 pub mod cloud;
 pub mod cluster_id;
 pub mod dhcp;

@@ -1,8 +1,8 @@
 //! Elections, cloud providers that give addresses, nodes on a segment, and BGP sessions, in modelled time: thousands of runs
 //! with delays, losses, refusals, pauses, kills and outages.
 //!
-//! `SEED=n` plays one run again, and `TRACE=1` tells its story; `SIMULATION_SEEDS=n` says how many (`make test` plays
-//! some, `make soak` all).
+//! `SEED=n` plays one run again, and `TRACE=1` tells its story; `SIMULATION_SEEDS=n` says how many (`make test-extended` plays
+//! 5,000).
 
 use anyhow::{Context, Result};
 use simulation::allocation::{self, Circumstances, Outcome};

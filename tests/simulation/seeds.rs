@@ -9,7 +9,8 @@
 #![allow(clippy::print_stdout, reason = "it reports its progress")]
 
 use anyhow::{Context, Result, anyhow, ensure};
-use simulation::{Violation, allocation, cloud, dsr, edits, election, regrouping, segment};
+use simulation::catalog::{SIMULATIONS, Simulation};
+use simulation::segment;
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::num::NonZero;
@@ -19,34 +20,6 @@ use std::time::Instant;
 
 /// What is played between two notes of the progress.
 const BATCH_SIZE: u64 = 2_000;
-
-/// Plays one seed.
-type Simulation = fn(u64) -> Result<(), Violation>;
-
-const NAMED_POOLS: allocation::Circumstances =
-    allocation::Circumstances { has_named_pools: true, ..allocation::Circumstances::USUAL };
-const OTHER_PROGRAMS: allocation::Circumstances =
-    allocation::Circumstances { has_other_programs: true, ..allocation::Circumstances::USUAL };
-
-const SIMULATIONS: [(&str, Simulation); 17] = [
-    ("election", |seed| election::run(seed).map(drop)),
-    ("segment", |seed| segment::run(seed, segment::Circumstances::USUAL).map(drop)),
-    ("restarts", |seed| segment::run(seed, segment::Circumstances::RESTARTS).map(drop)),
-    ("slow-restart", |seed| segment::run(seed, segment::Circumstances::SLOW_RESTART).map(drop)),
-    ("raft", |seed| segment::run(seed, segment::Circumstances::STANDALONE).map(drop)),
-    ("standby", |seed| segment::run(seed, segment::Circumstances::standby_cut(seed)).map(drop)),
-    ("harmless", |seed| segment::run(seed, segment::Circumstances::HARMLESS).map(drop)),
-    ("regrouping", |seed| regrouping::run(seed, regrouping::OldNodes::Upgraded)),
-    ("moves", |seed| regrouping::moves::run(seed).map(drop)),
-    ("cloud", |seed| cloud::run(seed, cloud::Circumstances::USUAL).map(drop)),
-    ("dsr", |seed| dsr::run(seed, None).map(drop)),
-    ("edits", |seed| edits::run(seed, edits::Circumstances::default())),
-    ("pool-edits", |seed| edits::run(seed, edits::Circumstances::POOLS)),
-    ("allocation", |seed| allocation::run(seed, allocation::Circumstances::USUAL).map(drop)),
-    ("service-edits", allocation::edit_rounds::run),
-    ("named-pools", |seed| allocation::run(seed, NAMED_POOLS).map(drop)),
-    ("other-programs", |seed| allocation::run(seed, OTHER_PROGRAMS).map(drop)),
-];
 
 /// Each failure with its seed.
 type Failures = BTreeSet<(u64, String)>;

@@ -291,6 +291,26 @@ fn packages_all_use_the_lints_of_the_workspace() -> Result<()> {
 }
 
 #[test]
+fn build_of_the_tests_compiles_every_test_program() -> Result<()> {
+    let script = read(&root().join("tests/build.sh"))?;
+    let lists = script.split("--test={").skip(1).filter_map(|rest| rest.split('}').next());
+    let listed: BTreeSet<_> = lists.flat_map(|list| list.split(',')).collect();
+    let mut declared = BTreeSet::new();
+    for manifest in files(&root(), "toml")? {
+        for rest in read(&manifest)?.split("[[test]]\nname = \"").skip(1) {
+            declared.extend(rest.split('"').next().map(str::to_owned));
+        }
+    }
+    declared.retain(|name| !name.ends_with("-quick"));
+    ensure!(declared.iter().eq(&listed), "tests/build.sh lists {listed:?} of {declared:?}");
+    for package in PURE {
+        let has_folder = root().join(package).join("tests").exists();
+        ensure!(!has_folder, "tests/build.sh does not look into {package}/tests");
+    }
+    Ok(())
+}
+
+#[test]
 fn scripts_name_no_folder_of_one_machine() -> Result<()> {
     let scripts = files(&root(), "sh")?;
     ensure!(scripts.len() >= 5, "{} scripts: the guard looks at the wrong place", scripts.len());

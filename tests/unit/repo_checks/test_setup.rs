@@ -60,3 +60,17 @@ fn setup_unpacks_a_server_without_running_its_scripts() {
     let (server, wrapper) = printed.trim().split_once('\n').expect(&printed);
     assert_eq!(server, wrapper, "nothing runs as root, and the server has the pid of its wrapper");
 }
+
+#[test]
+fn demo_refuses_before_it_compiles_where_no_cluster_can_start() {
+    // Root is refused as in a container without privileges, and other users as they are.
+    let script = r#"
+        unshare() { false; }
+        cargo() { [[ $1 == --version ]] || { echo "called cargo $1" >&3; false; }; }
+        export -f unshare cargo
+        tools/demo.sh demo 2>&1 || echo "status $?"
+    "#;
+    let printed = on_bare_machine(script);
+    assert!(printed.contains("the demo starts a cluster, which needs root"), "{printed}");
+    assert!(printed.ends_with("status 1\n") && !printed.contains("called cargo"), "{printed}");
+}
