@@ -10,6 +10,8 @@ PLATFORMS := $(if $(filter native,$(PLATFORM)),linux/amd64 linux/arm64 linux/arm
 folder_of = target/$(subst /,-,$(1))
 BINARIES := $(if $(filter native,$(PLATFORM)),target/release,$(call folder_of,$(PLATFORM)))
 IMAGES := $(if $(filter native,$(PLATFORM)),target,$(BINARIES))/images
+# Of Cargo.toml. `make release` takes dist, which compiles longer.
+PROFILE := release
 
 BED := tests/bed/bed.sh
 PROGRAMS := kube-vip kube-vip-cloud-provider kubectl-vip
@@ -60,7 +62,7 @@ fuzz: ## fuzzes every decoder for SECONDS_EACH (60); needs a nightly toolchain
 	@tests/fuzz.sh $${SECONDS_EACH:-60}
 
 static: ## builds optimised static programs: target/release; with PLATFORM=linux/arm64, target/linux-arm64
-	@packaging/static.sh $(PLATFORM) release $(BINARIES) $(PROGRAMS)
+	@packaging/static.sh $(PLATFORM) $(PROFILE) $(BINARIES) $(PROGRAMS)
 
 # Before minutes of compiling.
 buildah:
@@ -76,7 +78,7 @@ toolchain: ## installs the compilers for PLATFORM, or for all three
 	@packaging/toolchain.sh $(PLATFORMS)
 
 release: tag buildah toolchain ## builds binaries, packages, images, charts, manifests, SBOM and checksums for REGISTRY: target/dist
-	@for platform in $(PLATFORMS); do $(MAKE) --no-print-directory static PLATFORM=$$platform; done
+	@for platform in $(PLATFORMS); do $(MAKE) --no-print-directory static PLATFORM=$$platform PROFILE=dist; done
 	@packaging/smoke-test.sh $(foreach platform,$(PLATFORMS),$(call folder_of,$(platform)))
 	@rm -rf target/dist
 	@packaging/sbom.sh target/dist

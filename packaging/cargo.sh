@@ -22,4 +22,23 @@ if [[ $HOST != "$TARGET" ]]; then
   type -P "${!LINKER}" >/dev/null || die "no linker ${!LINKER} for $PLATFORM; $INSTALL (or name another one in $LINKER)"
 fi
 [[ $PLATFORM != linux/arm/v7 ]] || export COMPILER_PATH=$PWD/packaging/lld
-RUSTFLAGS="-C target-feature=+crt-static" exec cargo "$2" --target "$TARGET" "${@:3}"
+FLAGS=(-C target-feature=+crt-static)
+
+# works_with FLAG...: whether a program that is linked so runs.
+works_with() {
+  local folder status=0
+  mkdir -p target
+  folder=$(mktemp -d target/link.XXXXXX) # /tmp may not allow to run programs
+  { "${RUSTC:-rustc}" "$@" -o "$folder/program" - <<<'fn main() {}' && (ulimit -c 0 && "$folder/program"); } &>/dev/null || status=$?
+  rm -r "$folder"
+  return "$status"
+}
+
+# For optimised programs the linker folds equal functions, which GNU ld cannot, and packs the relocations, with which a glibc before 2.36
+# crashes at the start. So each is tried first, and programs for another processor get neither.
+if [[ $HOST == "$TARGET" && " $* " == *' --profile '* ]]; then
+  for option in --icf=all -z,pack-relative-relocs; do
+    if works_with "${FLAGS[@]}" -C "link-arg=-Wl,$option"; then FLAGS+=(-C "link-arg=-Wl,$option"); fi
+  done
+fi
+RUSTFLAGS=${FLAGS[*]} exec cargo "$2" --target "$TARGET" "${@:3}"

@@ -13,7 +13,7 @@ shift 3
 BINARIES=()
 for program in "$@"; do BINARIES+=(--bin "$program"); done
 case $PROFILE in
-  release) PACKAGES=(-p announcer -p cloud-provider -p kubectl-vip) ;;
+  release | dist) PACKAGES=(-p announcer -p cloud-provider -p kubectl-vip) ;;
   # The same features for all programs: dependencies are compiled once, whichever programs are built first.
   *) PACKAGES=(--workspace) ;;
 esac

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# soak.sh [PART...]: what repeats tests with more counts or on another platform, with the programs as they are released; or these
+# soak.sh [PART...]: what repeats tests with more counts or on another platform, with the programs of `make install`; or these
 # parts of it. A part builds what it needs. One that fails does not stop the others; the run ends with a list of all failures. The output
 # of each part is kept in target/soak.
 set -euo pipefail

@@ -183,6 +183,8 @@ export BED_DEMO=1 # the servers are unpacked only for the parts that need them
 RESULTS=${RESULTS:-target/bench}
 mkdir -p "$RESULTS"
 
+say "measured: ${GIVEN_PROGRAMS:-the build of make install}${GIVEN_IMAGES:+; on a cluster, $GIVEN_IMAGES}"
+
 FAILED=() SUMMARY=()
 for part in "${WANTED[@]}"; do
   rm -f "$RESULTS/$part".{log,json}

@@ -11,6 +11,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/bed/common.sh
 
 SETTLING=60 # seconds from the last announcement to the first reading, and a third of that between readings
+# MiB of RssAnon for the owner of 500 Services. VmRSS has no goal: most of it is pages of the program file, which the kernel can drop.
+MEMORY_GOAL=10
 SUBNET=198.18.0.0/16
 
 main() {
@@ -37,6 +39,10 @@ main() {
   for pid in "${pids[@]}"; do wait "$pid"; done
   printf '%-10s %8s %8s %8s   with %d addresses: MiB, median of three readings; percent of one core\n' program VmRSS RssAnon CPU "$count"
   cat "${homes[@]/%//result}"
+  if ((count == 500)); then
+    awk -v goal="$MEMORY_GOAL" '$1 == "this" { print "goal: RssAnon of at most", goal, "MiB:", ($3 <= goal ? "met" : "MISSED") }' \
+      "${homes[@]/%//result}"
+  fi
 }
 
 WORK=''

@@ -15,7 +15,7 @@ trap 'rm -rf "$WORK"' EXIT
 for platform in linux/arm64 linux/arm/v7; do
   choose_platform "$platform"
   binaries=$PWD/target/${platform//\//-} emulator=qemu-${GNU%%-*}-static runner=CARGO_TARGET_${TARGET//-/_}_RUNNER
-  make --no-print-directory toolchain static PLATFORM="$platform"
+  make --no-print-directory toolchain static PLATFORM="$platform" PROFILE=dist
 
   say "$platform: wire formats"
   env "${runner^^}=$emulator" packaging/cargo.sh "$platform" test --locked --quiet --lib --package 'announcer-*' --package types -- --skip planner:: --skip election::tests --skip leases::tests
