@@ -169,6 +169,7 @@ impl Lab {
         self.segment.set_endpoints(&service.name, self.segment.nodes()).await?;
         let addresses = service.addresses_within(LATER).await;
         let addresses = addresses.with_context(|| self.provider.last_lines())?;
+        service.await_no_problem(LATER).await?;
         self.segment.translate_like_kube_proxy(&addresses).await?;
         let allocation = allocation(&service).await?;
         self.services.push(Served { service, allocation, addresses: addresses.clone() });

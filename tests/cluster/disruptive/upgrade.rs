@@ -486,6 +486,7 @@ async fn provider_upgrade_and_rollback_keep_addresses() -> Result<()> {
         // Whoever leads now gives this one an address that none of the others has.
         let service = workspace.create(NewService::called(name).with(&both)).await?;
         let addresses = service.addresses_within(LATER).await?;
+        service.await_no_problem(LATER).await?;
         for (earlier, before) in &kept {
             let now = allocation(&earlier.now().await?);
             ensure!(now == *before, "{} had {before}, and has {now}", earlier.name);

@@ -4,6 +4,7 @@ use super::{SOON, wait};
 use anyhow::{Context, Result};
 use k8s_openapi::api::core::v1::Service;
 use kube::Client;
+use kube::ResourceExt;
 use kube::api::{Api, DeleteParams, Patch, PatchParams};
 use serde_json::{Value, json};
 use std::net::IpAddr;
@@ -144,6 +145,23 @@ impl TestService {
         let found =
             |service: &Service| Some(reported(service)).filter(|addresses| !addresses.is_empty());
         self.becomes("an address in the status", deadline, found).await
+    }
+
+    /// Waits until no problem is reported. A new Service may have its addresses before its endpoints.
+    ///
+    /// # Errors
+    /// The deadline passes.
+    pub async fn await_no_problem(&self, deadline: Duration) -> Result<()> {
+        let is_ready = |now: &Service| {
+            let mut conditions = now.status.as_ref()?.conditions.iter().flatten();
+            // Versions up to 0.4.0 write no condition.
+            let is_unready = conditions.any(|condition| {
+                condition.type_ == types::ready::READY && condition.status != "True"
+            });
+            let has_problem = now.annotations().contains_key(types::annotations::PROBLEM);
+            (!is_unready && !has_problem).then_some(())
+        };
+        self.becomes("no problem", deadline, is_ready).await
     }
 
     /// Waits for the one address in its status.
