@@ -1,6 +1,8 @@
 //! Converts API objects to the types of this project on arrival: a Service of 11 kB shrinks to a few hundred
 //! bytes.
 
+pub(crate) mod endpoints;
+mod last_applied;
 mod limits;
 pub mod lost_nodes;
 mod managed_fields;
@@ -31,9 +33,9 @@ use types::bgp::service_annotations::ServiceBgpAttributes;
 use types::dhcp::DhcpAnnotations;
 use types::egress::EgressOptions;
 use types::kubernetes::{
-    AppliedFields, DsrOptions, DsrRequest, EndpointAddresses, EndpointSlice, FamilyPolicy, Ingress,
-    Node, NodeHealth, NodeName, ObjectKey, Protocol, ProviderFields, ResourceVersion, Service,
-    ServiceOptions, ServicePort, ServiceType, TrafficPolicy, VlanRequest,
+    AppliedFields, DsrOptions, DsrRequest, EndpointAddresses, EndpointSlice, Exclusion,
+    FamilyPolicy, Ingress, Node, NodeHealth, NodeName, ObjectKey, Protocol, ProviderFields,
+    ResourceVersion, Service, ServiceOptions, ServicePort, ServiceType, TrafficPolicy, VlanRequest,
 };
 use types::labels::Labels;
 use types::limits::MAX_EXTERNAL_IPS;
@@ -70,7 +72,8 @@ pub fn convert_service(mut object: ServiceObject) -> Service {
     let annotations = metadata.annotations.unwrap_or_default();
     let labels = metadata.labels.unwrap_or_default();
     let has_label = labels.get(IMPLEMENTATION_LABEL).is_some_and(|value| value == IMPLEMENTATION);
-    let applied = AppliedFields { label: object.applied.label && !has_label, ..object.applied };
+    let mut applied = AppliedFields { label: object.applied.label && !has_label, ..object.applied };
+    last_applied::add_last_applied(&mut applied, &annotations, &spec);
     let finalizers = metadata.finalizers.unwrap_or_default();
     let has_finalizer = finalizers.iter().any(|finalizer| finalizer == CLEANUP_FINALIZER);
     let entries = status.load_balancer.and_then(|balancer| balancer.ingress).unwrap_or_default();
@@ -447,12 +450,13 @@ impl Resource for NodeObject {
 #[must_use]
 pub fn convert_node(object: NodeObject) -> Node {
     let (health, addresses) = (node_health(&object), object.addresses("InternalIP").collect());
+    let exclusion = node_exclusion(&object).filter(|_| health == NodeHealth::EXCLUDED);
     let labels = object.metadata.labels.unwrap_or_default();
     let is_ours = |label: &str| {
         label == HAS_IP_LABEL
             || label.split_once('/').is_some_and(|(prefix, _)| prefix == SERVICE_PROVIDED_LABEL)
     };
-    // Ours change with every failover, and must not decide where an address goes.
+    // The labels that kube-vip sets change with every failover, and must not decide where an address goes.
     let others = labels.iter().filter(|(label, _)| !is_ours(label));
     let others = Labels::of_node(others.map(|(label, value)| (label.as_str(), value.as_str())));
     Node {
@@ -460,7 +464,19 @@ pub fn convert_node(object: NodeObject) -> Node {
         labels: others,
         name: NodeName(object.metadata.name.unwrap_or_default()),
         health,
+        exclusion,
         service_labels: labels.into_iter().filter(|(label, _)| is_ours(label)).collect(),
+    }
+}
+
+fn node_exclusion(object: &NodeObject) -> Option<Exclusion> {
+    let labels = object.metadata.labels.as_ref();
+    let has_label = labels.is_some_and(|labels| labels.contains_key(EXCLUDE_NODE_LABEL));
+    match (has_label, object.spec.unschedulable) {
+        (false, false) => None,
+        (false, true) => Some(Exclusion::Cordon),
+        (true, false) => Some(Exclusion::Label),
+        (true, true) => Some(Exclusion::LabelAndCordon),
     }
 }
 
@@ -472,12 +488,9 @@ fn node_health(object: &NodeObject) -> NodeHealth {
     let ready = condition("Ready").is_none_or(|condition| condition.status == "True");
     let unreachable =
         condition("NetworkUnavailable").is_some_and(|condition| condition.status == "True");
-    let labels = object.metadata.labels.as_ref();
     if !ready || unreachable {
         NodeHealth::FAILING
-    } else if object.spec.unschedulable
-        || labels.is_some_and(|labels| labels.contains_key(EXCLUDE_NODE_LABEL))
-    {
+    } else if node_exclusion(object).is_some() {
         NodeHealth::EXCLUDED
     } else {
         NodeHealth::HEALTHY

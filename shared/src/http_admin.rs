@@ -17,7 +17,6 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
 use tokio::time::timeout;
 
 /// Time limit for a client to send the request head.
@@ -63,13 +62,9 @@ pub struct Handlers {
 }
 
 impl Handlers {
-    /// Handlers of a process that is always live, and ready while `ready_rx` is true.
+    /// Handlers of a process that is always live, with this readiness check.
     #[must_use]
-    pub fn ready_while(ready_rx: watch::Receiver<bool>) -> Self {
-        let ready = move || {
-            let not_ready = || "initial list from the API server is not complete".to_owned();
-            ready_rx.borrow().then_some(()).ok_or_else(not_ready)
-        };
+    pub fn with_readiness(ready: impl Fn() -> Result<(), String> + Send + Sync + 'static) -> Self {
         Self {
             live: Arc::new(|| Ok(())),
             ready: Arc::new(ready),

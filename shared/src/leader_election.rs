@@ -82,6 +82,7 @@ pub struct LeaderElection {
     may_depose: Box<dyn Fn(&str) -> bool + Send + Sync>,
     /// The other process that holds the Lease.
     other_holder: LogOnce<String>,
+    access_tx: watch::Sender<Result<(), String>>,
 }
 
 impl LeaderElection {
@@ -104,6 +105,7 @@ impl LeaderElection {
             leadership_tx,
             may_depose: Box::new(|_| false),
             other_holder: LogOnce::new(),
+            access_tx: watch::Sender::new(Err("the API server has not answered yet".to_owned())),
         };
         (election, leadership_rx)
     }
@@ -116,6 +118,13 @@ impl LeaderElection {
         may_depose: impl Fn(&str) -> bool + Send + Sync + 'static,
     ) -> Self {
         Self { may_depose: Box::new(may_depose), ..self }
+    }
+
+    /// Returns a receiver of why this process cannot take part in the election. An outage of the API
+    /// server after its first answer does not count, because no other process would do better.
+    #[must_use]
+    pub fn watch_access(&self) -> watch::Receiver<Result<(), String>> {
+        self.access_tx.subscribe()
     }
 
     /// Takes part in the election until `shutdown_rx` is true, then releases the Lease if it is held.
@@ -189,6 +198,15 @@ impl LeaderElection {
     }
 
     fn store_response(&mut self, response: LeaseResponse) -> LeaseInput {
+        match &response {
+            LeaseResponse::Read(_) | LeaseResponse::Written(_) => {
+                drop(self.access_tx.send_replace(Ok(())))
+            }
+            LeaseResponse::Forbidden(error) => {
+                drop(self.access_tx.send_replace(Err(error.clone())))
+            }
+            LeaseResponse::NotFound | LeaseResponse::Conflict | LeaseResponse::Failed(_) => {}
+        }
         match response {
             LeaseResponse::Read(lease) => {
                 let mut record = lease_record(&lease);
@@ -197,7 +215,7 @@ impl LeaderElection {
                     tracing::info!(lease = %self.key, holder, "another process holds the Lease, waiting");
                 }
                 if record.holder.as_deref().is_some_and(&self.may_depose) {
-                    // Expired as soon as it is seen.
+                    // This holder may be deposed, so treat its Lease as expired as soon as it is read.
                     record.duration = Duration::from_nanos(1);
                 }
                 self.lease = Some(lease);

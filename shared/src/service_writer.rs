@@ -143,7 +143,7 @@ impl ServiceWriter {
     fn pause_if_overloaded(&self, error: &kube::Error) {
         let kube::Error::Api(status) = error else { return };
         let mut overload = self.overload.lock().unwrap_or_else(PoisonError::into_inner);
-        // Of the requests that were under way together, the first counts.
+        // Several concurrent requests may fail for the same overload. Only the first one starts a pause.
         let is_paused = overload.paused_until.is_some_and(|until| Instant::now() < until);
         if is_overloaded(status) && !is_webhook_denial(error) && !is_paused {
             overload.paused_until =
@@ -166,7 +166,13 @@ impl ServiceWriter {
         change: &str,
     ) -> Result<WriteResult, kube::Error> {
         if self.use_update.load(Ordering::Relaxed) {
-            return self.read_and_update(key, version, part, change).await;
+            match self.read_and_update(key, version, part, change).await {
+                // The role may have been replaced by ours, which allows only `patch`.
+                Err(kube::Error::Api(status)) if status.code == 403 => {
+                    self.use_update.store(false, Ordering::Relaxed);
+                }
+                result => return result,
+            }
         }
         let can_patch = match part {
             ServicePart::Object => &self.can_patch_object,

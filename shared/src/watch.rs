@@ -2,6 +2,7 @@
 //! deleted.
 
 pub mod config_map;
+pub mod endpoint_slices;
 mod list;
 mod stream;
 

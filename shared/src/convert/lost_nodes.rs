@@ -13,7 +13,7 @@ use types::settings::parse_go_bool;
 /// The label of the EndpointSlices of headless Services.
 pub const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
 /// The label of objects that another proxy serves.
-const PROXY_NAME_LABEL: &str = "service.kubernetes.io/service-proxy-name";
+pub(super) const PROXY_NAME_LABEL: &str = "service.kubernetes.io/service-proxy-name";
 
 /// Returns the options of a Service; `None` if they are the default, or do not apply to it.
 pub(super) fn options(
@@ -86,7 +86,8 @@ fn port_names(spec: &ServiceSpec) -> Box<[PortName]> {
 
 /// Returns the ports of `slice` that kube-proxy uses.
 pub(super) fn endpoint_ports(slice: &EndpointSlice) -> Box<[EndpointPort]> {
-    // kube-proxy ignores such a slice. Its names may look like addresses that the API server refuses in others.
+    // kube-proxy ignores FQDN slices. Their names may look like IP addresses that the API server refuses in
+    // other slices.
     if slice.address_type == "FQDN" {
         return Box::default();
     }

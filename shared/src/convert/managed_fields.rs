@@ -44,6 +44,8 @@ struct AnnotationFields {
     hwaddr: Option<IgnoredAny>,
     #[serde(rename = "f:kube-vip.io/requestedIP")]
     requested_ip: Option<IgnoredAny>,
+    #[serde(rename = "f:kube-vip.io/allocation")]
+    record: Option<IgnoredAny>,
     /// Its manager has applied a manifest on the client side.
     #[serde(rename = "f:kubectl.kubernetes.io/last-applied-configuration")]
     last_applied: Option<IgnoredAny>,
@@ -71,6 +73,7 @@ pub(super) fn applied_fields(entries: &[ManagedFieldsEntry]) -> AppliedFields {
             applied.annotation |= annotations.loadbalancer_ips.is_some();
             applied.interface |= annotations.interface.is_some();
             applied.hwaddr |= annotations.hwaddr.is_some();
+            applied.record |= annotations.record.is_some();
             applied.requested_ip |= annotations.requested_ip.is_some();
             applied.label |= metadata.labels.implementation.is_some();
             applied.load_balancer_ip |= spec.load_balancer_ip.is_some();

@@ -16,7 +16,7 @@ async fn serve_on_free_port(
 }
 
 fn healthy() -> Handlers {
-    Handlers::ready_while(watch::channel(true).1)
+    Handlers::with_readiness(|| Ok(()))
 }
 
 fn error_response(answer: Result<String, HttpGetError>) -> (StatusCode, String) {

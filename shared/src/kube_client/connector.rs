@@ -11,7 +11,7 @@ use crate::kube_client::errors::explain;
 use crate::kube_client::proxy::{Proxy, box_connector};
 use crate::resolver::SystemResolver;
 use crate::tasks::send_if_changed;
-use futures::future::{BoxFuture, pending};
+use futures::future::{BoxFuture, pending, select};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use hyper::body::Incoming;
@@ -23,7 +23,7 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 use kube::client::{Body, ConfigExt};
 use kube::config::Config;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -40,9 +40,38 @@ pub struct ApiServers {
     addresses_tx: watch::Sender<Vec<SocketAddr>>,
     /// The server on this host, which this clone tries while no server is known.
     local: Option<LocalServerAddress>,
+    /// The server on this host answers, but has no etcd.
+    local_lacks_etcd_tx: watch::Sender<bool>,
 }
 
 impl ApiServers {
+    /// Reports whether the server on this host has lost its etcd. Its watches then go on from its cache,
+    /// and would never show that another node has taken a Lease. So the other servers are asked first.
+    pub fn set_local_lacks_etcd(&self, lacks_etcd: bool) {
+        send_if_changed(&self.local_lacks_etcd_tx, lacks_etcd);
+    }
+
+    /// Returns whether `server` is a known server of another host, while that of this host lacks etcd. Any
+    /// other address may lead to this host: that of the Service `kubernetes`, and the control-plane address.
+    fn is_preferred(&self, server: SocketAddr) -> bool {
+        *self.local_lacks_etcd_tx.borrow()
+            && self.addresses_tx.borrow().contains(&server)
+            && !is_on_this_host(server)
+    }
+
+    /// Completes when other servers become preferred to `server`. A single server keeps its connections.
+    async fn wait_until_others_are_preferred(self, server: SocketAddr) {
+        let mut lacks_etcd_rx = self.local_lacks_etcd_tx.subscribe();
+        // The sender lives in `self`, so this ends only by the condition.
+        while lacks_etcd_rx.changed().await.is_ok() {
+            let known = self.addresses_tx.borrow().clone();
+            if !self.is_preferred(server) && known.into_iter().any(|other| self.is_preferred(other))
+            {
+                return;
+            }
+        }
+    }
+
     /// Replaces the addresses. An empty list is ignored: the last server to stop removes its own entry, and is
     /// expected back at its address.
     pub fn set(&self, servers: Vec<SocketAddr>) {
@@ -75,6 +104,14 @@ impl ApiServers {
             .chain(addresses.iter().copied().filter(|address| *address != first))
             .collect()
     }
+}
+
+/// Returns whether `server` has an address of this host, which the kernel then chooses as the source. Nothing is sent.
+fn is_on_this_host(server: SocketAddr) -> bool {
+    let any = if server.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
+    let Ok(socket) = UdpSocket::bind(any) else { return false };
+    socket.connect(server).is_ok()
+        && socket.local_addr().is_ok_and(|source| source.ip() == server.ip())
 }
 
 /// Time limit for the TCP handshake. Later repetitions of a SYN are so far apart that a new attempt is faster.
@@ -313,6 +350,8 @@ struct ConnectTarget<C> {
     closed: Option<Arc<Notify>>,
     /// Closes the connection when it completes.
     abort_on: BoxFuture<'static, ()>,
+    /// It is tried before all others ([`ApiServers::is_preferred`]).
+    is_preferred: bool,
 }
 
 /// All servers failed.
@@ -334,12 +373,21 @@ impl<C: Clone> KnownServers<C> {
                 FirstServer::Local(local) if address == first => Some(Arc::clone(&local.closed)),
                 _ => None,
             },
-            abort_on: match &self.health {
-                Some(health) if address == first => health.wait_until_down(),
-                _ => pending().boxed(),
-            },
+            abort_on: self.wait_until_unwanted(address, address == first),
+            is_preferred: self.servers.is_preferred(address),
         };
         self.servers.with_first(first).into_iter().map(target).collect()
+    }
+
+    /// Completes when a connection to `server` is to be closed.
+    fn wait_until_unwanted(&self, server: SocketAddr, is_first: bool) -> BoxFuture<'static, ()> {
+        let outranked = self.servers.clone().wait_until_others_are_preferred(server).boxed();
+        match &self.health {
+            Some(health) if is_first => {
+                select(health.wait_until_down(), outranked).map(drop).boxed()
+            }
+            _ => outranked,
+        }
     }
 }
 
@@ -377,12 +425,14 @@ where
             connector,
             closed: None,
             abort_on: pending().boxed(),
+            is_preferred: false,
         };
         targets.extend(self.configured.map(configured));
         let health = self.known_servers.and_then(|known_servers| known_servers.health);
         if !targets.is_empty() && health.is_some_and(|health| !health.is_up()) {
             targets.rotate_left(1);
         }
+        targets.sort_by_key(|target| !target.is_preferred);
         targets
     }
 
@@ -405,7 +455,7 @@ where
 
 impl<C: Service<Uri, Error = BoxError>> ConnectTarget<C> {
     async fn connect(self) -> Result<AbortableConnection<C::Response>, String> {
-        let Self { url, connector, closed, abort_on } = self;
+        let Self { url, connector, closed, abort_on, .. } = self;
         let connecting = async { connector.oneshot(url.parse()?).await };
         // The kernel of a server that hangs accepts the connection, and the TLS handshake never ends.
         match timeout(REQUEST_TIMEOUT, connecting).await {

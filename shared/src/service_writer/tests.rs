@@ -141,6 +141,20 @@ async fn forbidden_patch_is_remembered_and_status_is_put() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn patch_is_used_again_when_the_role_stops_allowing_put() {
+    let (writer, mut server) = leader_writer();
+    let old_role = [respond_403, respond_with_stored, MockRequest::accept];
+    patch_with_responses(&writer, &mut server, ServicePart::Object, red_annotation(), old_role)
+        .await;
+    let new_role = [respond_403, MockRequest::accept];
+    let (answer, lines) =
+        patch_with_responses(&writer, &mut server, ServicePart::Object, red_annotation(), new_role)
+            .await;
+    assert_eq!(answer, WriteResult::Written);
+    assert_eq!(lines[1], "PATCH /api/v1/namespaces/shop/services/web");
+}
+
+#[tokio::test(start_paused = true)]
 async fn patch_allowed_once_never_falls_back_to_put() {
     let (writer, mut server) = leader_writer();
     let (answer, _) = patch_with_responses(

@@ -1,6 +1,7 @@
 //! What Services and Equinix Metal say about BGP: AS numbers, path attributes and passwords.
 
 pub mod community;
+pub mod peer_options;
 pub mod service_annotations;
 
 use crate::bgp::community::{Community, ExtendedCommunity, LargeCommunity};

@@ -197,6 +197,16 @@ pub struct AppliedFields {
     pub hwaddr: bool,
     /// [`crate::annotations::REQUESTED_IP`].
     pub requested_ip: bool,
+    /// [`crate::annotations::ALLOCATION`], as in an exported Service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub record: bool,
+    /// The last client-side apply had the present value of the address annotation. `managedFields` do
+    /// not show that if the cloud provider wrote the same value before.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub same_annotation: bool,
+    /// The same for `spec.loadBalancerIP`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub same_load_balancer_ip: bool,
 }
 
 /// The address fields whose present value is from the cloud provider, by `metadata.managedFields`.
@@ -303,6 +313,29 @@ impl Service {
     #[must_use]
     pub fn has_in_status(&self, vip: Vip) -> bool {
         self.ingress.iter().any(|entry| entry.ip == vip.ip())
+    }
+
+    /// Returns whether [`crate::annotations::ALLOCATION`] says that the cloud provider has accepted `vip`.
+    /// Tenants can write that annotation, so it counts only between Services whose status says nothing.
+    #[must_use]
+    pub fn has_in_allocation_record(&self, vip: Vip) -> bool {
+        let record = self.options.allocation_record.as_deref().unwrap_or_default();
+        let list = record.split(';').find_map(|part| part.strip_prefix("addresses="));
+        list.unwrap_or_default().split(',').any(|text| text.parse().ok() == Some(vip))
+    }
+
+    /// Returns whether only the cloud provider has written the present address annotation.
+    #[must_use]
+    pub const fn has_annotation_of_provider(&self) -> bool {
+        let ServiceOptions { applied, by_provider, .. } = &self.options;
+        by_provider.annotation && !applied.annotation && !applied.same_annotation
+    }
+
+    /// Returns whether only the cloud provider has written the present `spec.loadBalancerIP`.
+    #[must_use]
+    pub const fn has_spec_of_provider(&self) -> bool {
+        let ServiceOptions { applied, by_provider, .. } = &self.options;
+        by_provider.load_balancer_ip && !applied.load_balancer_ip && !applied.same_load_balancer_ip
     }
 
     /// Returns the addresses of which its status says that another Service had them first.
@@ -649,6 +682,15 @@ impl Role {
         }
     }
 
+    /// Whether clients are served by a node with this `health`.
+    #[must_use]
+    pub fn can_serve(self, health: NodeHealth) -> bool {
+        match self {
+            Self::Services => health <= NodeHealth::EXCLUDED,
+            Self::ControlPlane => health <= NodeHealth::SLOW,
+        }
+    }
+
     /// Returns `health`, or that of a node which cannot serve if `access` is lost.
     #[must_use]
     pub fn health_with_access(self, health: NodeHealth, access: Access) -> NodeHealth {
@@ -713,7 +755,7 @@ pub struct NodeHealthByRole {
     /// Access to what the control plane needs.
     #[serde(default, skip_serializing_if = "Access::is_unsure")]
     pub control_plane_access: Access,
-    /// Only the BGP sessions keep `services_access` from being confirmed, and the addresses of some pool do not move for that.
+    /// Only the BGP sessions keep `services_access` from being confirmed, and some addresses do not move for that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_only_bgp: bool,
 }
@@ -749,13 +791,9 @@ impl NodeHealthByRole {
     /// Whether this node has lost its access, while `other` is sure to have it and can serve.
     #[must_use]
     pub fn lacks_access_of(&self, other: Self, role: Role) -> bool {
-        let worst_serving = match role {
-            Role::Services => NodeHealth::EXCLUDED,
-            Role::ControlPlane => NodeHealth::SLOW,
-        };
         self.access(role) == Access::Lost
             && other.access(role) == Access::Confirmed
-            && other.for_role(role) <= worst_serving
+            && role.can_serve(other.for_role(role))
     }
 
     /// Whether this node leaves its addresses to `other`. Two nodes never yield to each other.
@@ -795,6 +833,17 @@ impl fmt::Display for NodeHealthByRole {
     }
 }
 
+/// Why a Node has the health [`NodeHealth::EXCLUDED`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exclusion {
+    /// It is cordoned.
+    Cordon,
+    /// It has the exclude label, as kubeadm gives it to each control plane.
+    Label,
+    /// Both, as while such a control plane is drained.
+    LabelAndCordon,
+}
+
 /// The fields of a Node in use.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
@@ -804,6 +853,9 @@ pub struct Node {
     #[serde(default)]
     #[serde(rename = "standing")]
     pub health: NodeHealth,
+    /// Set if it works and is excluded.
+    #[serde(skip)]
+    pub exclusion: Option<Exclusion>,
     /// Labels that list what the Node announces: [`crate::annotations::HAS_IP_LABEL`], and those with the prefix
     /// [`crate::annotations::SERVICE_PROVIDED_LABEL`].
     #[serde(default)]

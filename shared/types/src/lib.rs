@@ -21,6 +21,7 @@ pub mod lost_nodes;
 pub mod message_formats;
 pub mod metal;
 pub mod misspelt_annotations;
+pub mod node_status;
 pub mod node_summary;
 pub mod placement;
 pub mod pools;

@@ -1,4 +1,5 @@
-//! FORMAT: the parts of the messages of conditions that released versions parse.
+//! FORMAT: the parts of the messages of conditions that released versions parse, and of the sentences
+//! in their `/status` that this version parses.
 //!
 //! None may change, because those versions run beside this one during an upgrade. Add none either:
 //! a new decision depends on a [`crate::reason::Reason`], never on a sentence.
@@ -29,3 +30,18 @@ pub const ON_CONTROL_PLANE: &str = "kube-vip.io/ControlPlaneAddress";
 
 /// A condition whose message ends with `: `, the name of a pool, `=`, and ports separated by commas.
 pub const NODE_ADDRESSES: &str = "kube-vip.io/NodeAddresses";
+
+/// Up to 0.6.0, the beginning of a note about a failed check.
+pub(crate) const FAILED_CHECK_PREFIX: &str = "failed check of ";
+
+/// Up to 0.6.0, the beginning of a note about a peer of the ConfigMap.
+pub(crate) const PEER_PREFIX: &str = "BGP peer ";
+
+/// Up to 0.6.0, the beginning of a note about an address that the cloud refuses.
+pub(crate) const CLOUD_PREFIX: &str = "cannot assign";
+
+/// Up to 0.6.0, what stands before the remedy for a blocked load balancer.
+pub(crate) const FIREWALL_PREFIX: &str = "the firewall of this host drops its connections: ";
+
+/// Up to 0.6.0, what stands between cause and remedy in a problem of DSR, egress or redirects.
+pub(crate) const BEFORE_REMEDY: &str = "; ";

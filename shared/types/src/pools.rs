@@ -15,6 +15,7 @@ mod kept_addresses;
 mod named;
 mod node_pool;
 mod peer;
+pub mod peer_options;
 mod recipients;
 
 use crate::address::{Family, Vip};
@@ -37,8 +38,7 @@ pub use crate::pools::announcement::{
 pub use crate::pools::named::PoolRules;
 pub use crate::pools::node_pool::{NODES, NodePool};
 pub use crate::pools::peer::{
-    NamedPeer, PASSWORD_DIRECTORY, PASSWORD_SECRET, PEER_PREFIX, PeerAddress, PeerBfd, PeerRole,
-    PeerSource, peer_name,
+    NamedPeer, PASSWORD_DIRECTORY, PASSWORD_SECRET, PEER_PREFIX, PeerAddress, PeerSource, peer_name,
 };
 pub use crate::pools::recipients::Recipients;
 

@@ -41,6 +41,7 @@ pub enum Reason {
     UpdateUndone,
     RequestNotMet,
     OutsidePool,
+    AddressReplaced,
     ExternalIPsUnsafe,
 
     // The Service is not announced, or not as it asks.
@@ -78,6 +79,7 @@ pub enum Reason {
     GatewayNotUsed,
     ConnectionsNotKept,
     EgressNeedsRoute,
+    MissingRights,
 
     // Only the plugin shows these.
     WrongType,
@@ -86,7 +88,6 @@ pub enum Reason {
     Ignored,
     Deleting,
     NoProvider,
-    MissingRights,
     Pending,
     NoOwner,
     OwnerLost,
@@ -100,6 +101,7 @@ pub enum Reason {
 
     // Events of a Node.
     VIPUsedAsNodeAddress,
+    ForeignControlPlaneAddress,
     NodeAvoided,
     TenantsNotIsolated,
     PacketLoss,

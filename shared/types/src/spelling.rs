@@ -66,7 +66,8 @@ pub fn did_you_mean(typed: &str, names: &[&str]) -> String {
 }
 
 /// Returns `name` in lower case, without hyphens and underscores.
-pub(crate) fn plain(name: &str) -> String {
+#[must_use]
+pub fn plain(name: &str) -> String {
     name.replace(['-', '_'], "").to_lowercase()
 }
 

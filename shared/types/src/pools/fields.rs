@@ -4,6 +4,7 @@ use crate::bgp::Attributes;
 use crate::bgp::service_annotations::parse_communities;
 use crate::labels::{Selector, join_value_lists};
 use crate::limits::{MAX_COMMUNITIES, MAX_POOL_DEPTH, MAX_POOL_LEN, check_limit};
+use crate::settings::parse_go_duration;
 use crate::spelling::{intended, plain};
 use serde_json::{Map, Value};
 use serde_saphyr::UserMessageFormatter;
@@ -11,6 +12,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
+use std::time::Duration;
 
 /// Longest name of an interface in Linux.
 const MAX_INTERFACE_LEN: usize = 15;
@@ -210,4 +212,13 @@ pub(super) fn check_interface_name(name: &str) -> Result<(), String> {
     Err(format!(
         "{name:?} is not an interface name; write it as \"ip link\" shows it, in at most {MAX_INTERFACE_LEN} characters"
     ))
+}
+
+/// Reads a duration such as `1m30s`, or a number that `from_number` gives its unit.
+pub(super) fn duration(value: &Value, from_number: fn(u64) -> Duration) -> Option<Duration> {
+    let text = scalar(value)?;
+    match text.parse() {
+        Ok(number) => Some(from_number(number)),
+        Err(_) => parse_go_duration(&text).ok(),
+    }
 }

@@ -1,17 +1,16 @@
 //! The value of a key `peer-<name>`: YAML with a BGP peer, and the nodes that connect to it.
 
-use crate::bgp::service_annotations::{parse_next_hops, parse_prepend};
-use crate::bgp::{AsNumber, Attributes};
+use crate::bgp::AsNumber;
+use crate::bgp::peer_options::PeerOptions;
+use crate::bgp::service_annotations::parse_next_hops;
 use crate::labels::Selector;
 use crate::pools::fields::{
-    KnownFields, check_interface_name, parse_bool, parse_fields, parse_selectors, parse_words,
-    scalar,
+    KnownFields, check_interface_name, duration, parse_fields, parse_selectors, parse_words, scalar,
 };
-use crate::settings::parse_go_duration;
+use crate::pools::peer_options::{PEER_OPTIONS, Source, read_peer_options};
 use crate::spelling::plain;
 use serde_json::Value;
 use std::net::{IpAddr, Ipv4Addr};
-use std::num::NonZeroU8;
 use std::time::Duration;
 
 /// Key prefix of BGP peers.
@@ -21,31 +20,18 @@ pub const PASSWORD_SECRET: &str = "kube-vip-bgp";
 /// Where the manifests mount that Secret.
 pub const PASSWORD_DIRECTORY: &str = "/etc/kube-vip-bgp";
 
-const FIELDS: [&str; 24] = [
+/// The fields beside [`PEER_OPTIONS`].
+const FIELDS: [&str; 10] = [
     "address",
     "interface",
-    "as",
     "local-as",
     "nodes",
     "source",
     "router-id",
-    "port",
     "hold-time",
     "keepalive",
     "password-file",
-    "multihop",
-    "ttl-security",
     "next-hop",
-    "graceful-notification",
-    "role",
-    "communities",
-    "local-preference",
-    "med",
-    "prepend",
-    "bfd",
-    "bfd-receive-interval",
-    "bfd-transmit-interval",
-    "bfd-detect-multiplier",
 ];
 
 /// Words that people know from MetalLB and from `bgp_peers`, with the field to suggest.
@@ -60,13 +46,6 @@ const SYNONYMS: [(&str, &str); 9] = [
     ("bfdProfile", "bfd"),
     ("bfdEnabled", "bfd"),
 ];
-
-/// The defaults of BFD, as in `bgp_peers`.
-const DEFAULT_BFD: PeerBfd = PeerBfd {
-    transmit: Duration::from_millis(300),
-    receive: Duration::from_millis(300),
-    multiplier: NonZeroU8::MIN.saturating_add(2),
-};
 
 /// Longest key of a Secret.
 const MAX_FILE_NAME_LEN: usize = 253;
@@ -91,26 +70,6 @@ pub enum PeerSource {
     Interface(String),
 }
 
-/// The role of a node towards a peer (RFC 9234).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PeerRole {
-    /// `customer`.
-    Customer,
-    /// `rs-client`.
-    RouteServerClient,
-}
-
-/// BFD timing (RFC 5880 section 6.8.1).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PeerBfd {
-    /// Minimum interval between sent packets.
-    pub transmit: Duration,
-    /// Minimum interval between received packets.
-    pub receive: Duration,
-    /// Number of lost packets in a row after which the session is down.
-    pub multiplier: NonZeroU8,
-}
-
 /// A BGP peer in the ConfigMap. What is not set follows the settings of the announcer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NamedPeer {
@@ -118,8 +77,8 @@ pub struct NamedPeer {
     pub name: String,
     /// How a node finds it.
     pub address: PeerAddress,
-    /// Its AS. Only an unnumbered peer may have none, which accepts any.
-    pub peer_as: Option<AsNumber>,
+    /// The options that a peer in flags has, too. The password is in `password_file` instead.
+    pub options: PeerOptions,
     /// The AS of the nodes.
     pub local_as: Option<AsNumber>,
     /// A node has to match one of these; empty: no condition.
@@ -128,28 +87,14 @@ pub struct NamedPeer {
     pub source: Option<PeerSource>,
     /// The BGP Identifier of the node.
     pub router_id: Option<Ipv4Addr>,
-    /// Its TCP port.
-    pub port: Option<u16>,
     /// Zero, or at least three seconds.
     pub hold_time: Option<Duration>,
     /// Interval between KEEPALIVE messages.
     pub keepalive: Option<Duration>,
-    /// `None` disables BFD.
-    pub bfd: Option<PeerBfd>,
     /// Name of the file with the password. It cannot lead out of [`PASSWORD_DIRECTORY`].
     pub password_file: Option<String>,
-    /// Whether it is behind other routers.
-    pub multihop: bool,
-    /// Most hops to it (RFC 5082). Never set together with `multihop`.
-    pub ttl_security: Option<u8>,
     /// Next hops to advertise, at most one for each family.
     pub next_hops: Vec<IpAddr>,
-    /// Whether it keeps our routes after a NOTIFICATION (RFC 8538).
-    pub graceful_notification: bool,
-    /// The role of the nodes towards it.
-    pub role: Option<PeerRole>,
-    /// Default attributes of the routes that it gets.
-    pub attributes: Attributes,
 }
 
 impl NamedPeer {
@@ -164,39 +109,27 @@ impl NamedPeer {
                 "password: a ConfigMap is not secret; put the password into the Secret {PASSWORD_SECRET}, and write its key as password-file: KEY"
             ));
         }
-        let fields = KnownFields::new(&written, &FIELDS, &SYNONYMS)?;
+        let fields = KnownFields::new(&written, &[&FIELDS[..], &PEER_OPTIONS].concat(), &SYNONYMS)?;
         let peer = Self {
             name: name.to_owned(),
             address: read_address(&fields)?,
-            peer_as: fields.number("as", 1..=u32::MAX)?.map(AsNumber),
+            options: read_peer_options(&fields, Source::ConfigMap)?,
             local_as: fields.number("local-as", 1..=u32::MAX)?.map(AsNumber),
             nodes: fields.get("nodes", parse_selectors)?.unwrap_or_default(),
             source: fields.get("source", parse_source)?,
             router_id: fields.get("router-id", parse_router_id)?,
-            port: fields.number("port", 1..=u16::MAX)?,
             hold_time: fields.get("hold-time", parse_hold_time)?,
             keepalive: fields.get("keepalive", parse_keepalive)?,
-            bfd: read_bfd(&fields)?,
             password_file: fields.get("password-file", parse_file_name)?,
-            multihop: fields.get("multihop", parse_bool)?.unwrap_or_default(),
-            ttl_security: fields.number("ttl-security", 1..=u8::MAX)?,
             next_hops: fields.get("next-hop", parse_next_hop_list)?.unwrap_or_default(),
-            graceful_notification: fields
-                .get("graceful-notification", parse_bool)?
-                .unwrap_or_default(),
-            role: fields.get("role", parse_role)?,
-            attributes: read_attributes(&fields)?,
         };
         peer.check_combinations()?;
         Ok(peer)
     }
 
     fn check_combinations(&self) -> Result<(), String> {
-        if self.peer_as.is_none() && !matches!(self.address, PeerAddress::Interface(_)) {
+        if self.options.peer_as.is_none() && !matches!(self.address, PeerAddress::Interface(_)) {
             return Err("as: the peer needs an AS number; write for example as: 64501".to_owned());
-        }
-        if self.multihop && self.ttl_security.is_some() {
-            return Err("ttl-security: it conflicts with multihop; remove multihop".to_owned());
         }
         if let PeerAddress::Ip(address) = &self.address
             && let Some(PeerSource::Address(source)) = &self.source
@@ -232,32 +165,6 @@ fn read_address(fields: &KnownFields<'_>) -> Result<PeerAddress, String> {
             Err("address: the peer needs one; write an IP address, or gateway".to_owned())
         }
     }
-}
-
-fn read_bfd(fields: &KnownFields<'_>) -> Result<Option<PeerBfd>, String> {
-    let transmit = fields.get("bfd-transmit-interval", parse_bfd_interval)?;
-    let receive = fields.get("bfd-receive-interval", parse_bfd_interval)?;
-    let multiplier = fields.number("bfd-detect-multiplier", NonZeroU8::MIN..=NonZeroU8::MAX)?;
-    // A BFD timer has no effect without BFD, so setting one enables BFD unless `bfd` is false.
-    let has_timer = transmit.is_some() || receive.is_some() || multiplier.is_some();
-    if !fields.get("bfd", parse_bool)?.unwrap_or(has_timer) {
-        return Ok(None);
-    }
-    Ok(Some(PeerBfd {
-        transmit: transmit.unwrap_or(DEFAULT_BFD.transmit),
-        receive: receive.unwrap_or(DEFAULT_BFD.receive),
-        multiplier: multiplier.unwrap_or(DEFAULT_BFD.multiplier),
-    }))
-}
-
-fn read_attributes(fields: &KnownFields<'_>) -> Result<Attributes, String> {
-    let prepend =
-        fields.get("prepend", |value| parse_prepend(&scalar(value).unwrap_or_default()))?;
-    Ok(Attributes {
-        med: fields.number("med", 0..=u32::MAX)?,
-        prepend: prepend.unwrap_or_default(),
-        ..fields.bgp_attributes()?
-    })
 }
 
 /// Loopback addresses count: a routing daemon on the node can be the peer.
@@ -305,15 +212,6 @@ fn parse_router_id(value: &Value) -> Result<Ipv4Addr, String> {
     }
 }
 
-/// Reads a duration such as `1m30s`, or a number that `from_number` gives its unit.
-fn duration(value: &Value, from_number: fn(u64) -> Duration) -> Option<Duration> {
-    let text = scalar(value)?;
-    match text.parse() {
-        Ok(number) => Some(from_number(number)),
-        Err(_) => parse_go_duration(&text).ok(),
-    }
-}
-
 /// The timers of BGP are whole seconds.
 fn whole_seconds(value: &Value) -> Option<u64> {
     let time = duration(value, Duration::from_secs)?;
@@ -337,14 +235,6 @@ fn parse_keepalive(value: &Value) -> Result<Duration, String> {
     }
 }
 
-fn parse_bfd_interval(value: &Value) -> Result<Duration, String> {
-    match duration(value, Duration::from_millis) {
-        // Threads are not scheduled reliably below 10 ms.
-        Some(interval) if (10..=60_000).contains(&interval.as_millis()) => Ok(interval),
-        _ => Err(format!("{value} is not 10 to 60000 milliseconds")),
-    }
-}
-
 /// Accepts only the key of a Secret, so that the ConfigMap cannot make a node read any other file.
 fn parse_file_name(value: &Value) -> Result<String, String> {
     let name = scalar(value).unwrap_or_default();
@@ -363,12 +253,4 @@ fn parse_file_name(value: &Value) -> Result<String, String> {
 fn parse_next_hop_list(value: &Value) -> Result<Vec<IpAddr>, String> {
     let by_family = parse_next_hops(&parse_words(value)?.join(" "))?;
     Ok(by_family.into_values().collect())
-}
-
-fn parse_role(value: &Value) -> Result<PeerRole, String> {
-    match scalar(value).unwrap_or_default().as_str() {
-        "customer" => Ok(PeerRole::Customer),
-        "rs-client" => Ok(PeerRole::RouteServerClient),
-        _ => Err(format!("{value} is neither customer nor rs-client")),
-    }
 }

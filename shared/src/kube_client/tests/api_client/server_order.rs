@@ -146,6 +146,34 @@ async fn pending_request_moves_on_when_local_server_hangs() {
     );
 }
 
+#[tokio::test]
+async fn requests_leave_a_local_server_without_etcd_only_for_another_host() {
+    let dir = TempDir::new();
+    let (mut local, mut on_node_address) = (server().await, server().await);
+    // Connections to it come from 127.0.0.1, so it passes for another host.
+    let mut other = FakeHttpServer::start_at(([127, 0, 0, 2], 0).into(), |_| Some(200)).await;
+    let KubeConnection { client, servers, .. } =
+        control_plane(&dir, local.address, "http://127.0.0.1:1");
+    let servers = servers.unwrap();
+    servers.set(vec![on_node_address.address]);
+    assert_eq!(get_version(&client).await, Ok(()));
+    servers.set_local_lacks_etcd(true);
+    assert_eq!(get_version(&client).await, Ok(()));
+    assert_eq!(local.take_requests().len(), 2, "the only server is asked as before");
+
+    servers.set_local_lacks_etcd(false);
+    servers.set(vec![on_node_address.address, other.address]);
+    local.set_behaviour(|_| None);
+    let lose_etcd = async {
+        local.next_request().await;
+        servers.set_local_lacks_etcd(true);
+    };
+    let (pending, ()) = tokio::join!(get_version(&client), lose_etcd);
+    assert!(pending.is_err(), "the connection breaks");
+    assert_eq!(get_version(&client).await, Ok(()));
+    assert_eq!((other.take_requests().len(), on_node_address.take_requests().len()), (1, 0));
+}
+
 /// TLS server with a certificate for the name `kubernetes`, signed by the CA in `ca.pem`. Responds with 200 to
 /// all requests until the test ends.
 pub(super) fn tls_server() -> SocketAddr {

@@ -9,13 +9,13 @@ fn fields_are_read_with_their_units() {
     let text = "{address: gateway, as: 4200000001, localAS: 64500, source: eth1, hold-time: 1m30s, keepalive: 20, bfd-receive-interval: 50, password-file: tor.a}";
     let peer = NamedPeer::parse("tor", text).unwrap();
     assert_eq!(peer.address, PeerAddress::Gateway);
-    assert_eq!(peer.peer_as, Some(AsNumber(4_200_000_001)));
+    assert_eq!(peer.options.peer_as, Some(AsNumber(4_200_000_001)));
     assert_eq!(peer.local_as, Some(AsNumber(64_500)));
     assert_eq!(peer.source, Some(PeerSource::Interface("eth1".to_owned())));
     assert_eq!(peer.hold_time, Some(Duration::from_secs(90)));
     assert_eq!(peer.keepalive, Some(Duration::from_secs(20)));
     assert_eq!(peer.password_file.as_deref(), Some("tor.a"));
-    let bfd = peer.bfd.unwrap();
+    let bfd = peer.options.bfd.unwrap();
     assert_eq!((bfd.receive.as_millis(), bfd.transmit.as_millis()), (50, 300));
 }
 
