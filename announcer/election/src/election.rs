@@ -14,6 +14,7 @@ pub mod by_lease;
 mod connectivity;
 mod failure_detector;
 pub mod fence_time;
+mod former_owner;
 pub mod frame;
 mod frame_loss;
 mod group_index;
@@ -353,7 +354,7 @@ impl HelloElection {
             Timer::Evaluation | Timer::Handover | Timer::Announce | Timer::Yield => is_settled,
             Timer::Rebalance => is_settled && self.options.rebalance && !self.desired.shutting_down,
             Timer::IsolationProbe => self.may_be_isolated(now),
-            // The first is handled above, and nothing is due at the end of the second.
+            // `CatchUp` is handled above, and nothing is due when `Grace` ends.
             Timer::CatchUp | Timer::Grace => false,
         });
         let settled = is_settled.then_some([
@@ -756,6 +757,8 @@ struct OwnerState {
     handover: Option<Handover>,
     /// Earliest time of the next handover attempt.
     next_handover_at: Time,
+    /// Set if the previous owner had an unresponsive API server: the last time that either had one (E43).
+    last_stall_at: Option<Time>,
     /// Until then a candidate that does not accept may not have seen the group yet (E59).
     repeats_offers_until: Time,
     /// Earliest time of the next defense against an announcement of an unknown host.

@@ -60,6 +60,8 @@ pub struct LeaseSync {
     is_shutting_down: bool,
     /// The process ends, and stays the owner of its groups.
     is_restarting: bool,
+    /// See [`Input::EtcdLost`].
+    lapsing_lease: Option<ObjectKey>,
     contents: BTreeMap<ObjectKey, LeaseContent>,
     /// Leases to keep track of; others are kept only until they are released.
     wanted: BTreeSet<ObjectKey>,
@@ -95,6 +97,7 @@ impl LeaseSync {
             node_groups: None,
             is_shutting_down: false,
             is_restarting: false,
+            lapsing_lease: None,
             contents: BTreeMap::new(),
             others: WatchedLeases::default(),
             watch_scope: WatchScope::Nothing,
@@ -291,7 +294,8 @@ impl LeaseSync {
 
     fn goal_for(&self, lease: &ObjectKey) -> Goal<'_> {
         if let Some(content) = self.contents.get(lease) {
-            return Goal::Hold(content);
+            let should_lapse = self.lapsing_lease.as_ref() == Some(lease);
+            return if should_lapse { Goal::Observe } else { Goal::Hold(content) };
         }
         match &self.node_groups {
             _ if self.is_shutting_down => Goal::ReleaseNow,
@@ -442,6 +446,7 @@ impl StateMachine for LeaseSync {
     fn handle_input(&mut self, now: Time, input: Input) -> Vec<Output> {
         match input {
             Input::NodeGroups(node_groups) => self.set_node_groups(now, node_groups),
+            Input::EtcdLost(lease) => self.lapsing_lease = lease,
             Input::HeardMembers(heard) => self.set_heard_members(now, heard),
             Input::Read(lease, seen) => self.on_answer(&lease, |this, lease_state| {
                 lease_state.on_read(now, seen.map(Into::into), &this.config.settings)
@@ -529,6 +534,9 @@ pub struct LeaseSnapshot {
 /// Input of the Lease sync.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
+    /// The Lease of the control plane, while the API server of this host lacks etcd. Other servers could renew it, but
+    /// it has to expire: only then does the original kube-vip take the address, or a node that hears no hellos.
+    EtcdLost(Option<ObjectKey>),
     /// Groups of this node; replaces the previous set.
     NodeGroups(Arc<NodeGroups>),
     /// What is heard of other members.

@@ -35,13 +35,11 @@ pub struct HeardMembers {
     pub has_witnesses: bool,
     /// Number of times that a host without hellos answered for an address of ours: it may be a legacy kube-vip node.
     pub address_conflicts: u64,
-    /// Groups that a restarting owner has left to its kernel, and for which this node is next in
+    /// Groups that a restarting, paused or killed owner has left to its kernel, and for which this node is next in
     /// rank.
     pub restarting_owners: OwnersByGroup,
-    /// Many frames are lost between this node and most others, while those hear each other well.
-    pub has_lossy_link: bool,
-    /// An interface where that is so. [`Self::merge`] sets it.
-    pub lossy_interface: Option<InterfaceName>,
+    /// Nodes of whose hellos many have been lost for a while.
+    pub lossy_nodes: BTreeSet<NodeName>,
 }
 
 impl HeardMembers {
@@ -67,10 +65,7 @@ impl HeardMembers {
             merged.has_member_without_egress |= heard.has_member_without_egress;
             merged.restarting_owners.extend(heard.restarting_owners.clone());
             merged.address_conflicts += heard.address_conflicts;
-            if heard.has_lossy_link {
-                merged.has_lossy_link = true;
-                merged.lossy_interface = Some(interface.clone());
-            }
+            merged.lossy_nodes.extend(heard.lossy_nodes.iter().cloned());
             has_witnesses = Some(has_witnesses.unwrap_or(true) && heard.has_witnesses);
         }
         merged.has_witnesses = has_witnesses.unwrap_or(false);

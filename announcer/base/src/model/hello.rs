@@ -72,7 +72,7 @@ pub struct LossyNode {
     pub is_heavy: bool,
 }
 
-/// Limit of [`Hello::lossy_nodes`]. A node that loses the hellos of more has the bad cable itself.
+/// Limit of [`Hello::lossy_nodes`].
 pub const MAX_LOSSY_NODES: usize = 3;
 
 /// Random number chosen at process start. Distinguishes restarts of a sender, and two senders with the same
@@ -127,7 +127,9 @@ pub struct Hello {
     /// The sender gives Services with egress a group of their own. Versions up to 0.2.0 do not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub knows_egress: bool,
-    /// Nodes of whose hellos the sender has lost some, the worst first; at most [`MAX_LOSSY_NODES`].
+    /// While its process is silent, its kernel stops answering when another host is heard with one of its addresses.
+    pub fence_yields: bool,
+    /// Nodes of whose hellos a sender of 0.6.0 has lost some; at most [`MAX_LOSSY_NODES`]. Only that version reads them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lossy_nodes: Vec<LossyNode>,
 }

@@ -124,8 +124,10 @@ impl HostNetwork {
     fn remove_address(&mut self, address: &HostAddress) {
         let mut known = address.clone();
         for owner in [AddressOwner::ThisProgram, AddressOwner::OtherProgram] {
-            for is_temporary in [false, true] {
-                (known.owner, known.is_temporary) = (owner, is_temporary);
+            for (is_temporary, is_permanent) in
+                [(false, false), (false, true), (true, false), (true, true)]
+            {
+                known = HostAddress { owner, is_temporary, is_permanent, ..known };
                 self.addresses.remove(&known);
                 self.other_addresses.remove(&known);
             }
@@ -153,7 +155,7 @@ impl HostNetwork {
             && self.removed_addresses == new.removed_addresses
             && self.gateways == new.gateways
             && self.synced == new.synced;
-        // An owner adds and removes thousands of its own.
+        // Only the addresses of other programs count: kube-vip itself may add and remove thousands.
         let foreign = changed.iter().filter(|address| address.owner == AddressOwner::OtherProgram);
         let vips = foreign.filter_map(|address| Vip::new(address.ip).ok());
         if only_host_prefixes { Affected::vips(vips) } else { Affected::Everything }
@@ -172,12 +174,13 @@ impl HostNetwork {
     ) -> impl Iterator<Item = &HostAddress> {
         let length = if ip.is_ipv4() { 32 } else { 128 };
         let (us, other) = (AddressOwner::ThisProgram, AddressOwner::OtherProgram);
-        let host_address = |owner, is_temporary| HostAddress {
+        let host_address = |owner, has_flags| HostAddress {
             interface: interface.clone(),
             ip,
             prefix_len: length,
             owner,
-            is_temporary,
+            is_temporary: has_flags,
+            is_permanent: has_flags,
         };
         self.addresses.range(host_address(us, false)..=host_address(other, true))
     }
@@ -191,6 +194,7 @@ impl HostNetwork {
             prefix_len: 0,
             owner: AddressOwner::ThisProgram,
             is_temporary: false,
+            is_permanent: false,
         };
         let on_interface = self
             .other_addresses
@@ -355,6 +359,7 @@ mod tests {
             prefix_len,
             owner,
             is_temporary: false,
+            is_permanent: false,
         })
     }
 
@@ -367,6 +372,7 @@ mod tests {
             prefix_len: 32,
             owner: AddressOwner::OtherProgram,
             is_temporary: false,
+            is_permanent: false,
         }));
         assert_eq!(network, HostNetwork::default());
     }
@@ -421,6 +427,7 @@ mod tests {
             prefix_len: 24,
             owner: AddressOwner::OtherProgram,
             is_temporary: false,
+            is_permanent: false,
         };
         for (added, missing) in [
             (on("eth0", "192.0.2.11"), 0),

@@ -84,6 +84,8 @@ pub struct HostAddress {
     pub owner: AddressOwner,
     /// Not to be used for new connections: temporary (RFC 8981) or deprecated (RFC 4862 section 5.5.4).
     pub is_temporary: bool,
+    /// It has no lifetime.
+    pub is_permanent: bool,
 }
 
 impl HostAddress {

@@ -92,6 +92,7 @@ pub struct InterfaceInput {
 
 /// Groups that this node may own on this interface, and its own state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact by itself")]
 pub struct DesiredState {
     /// The groups.
     pub groups: Arc<VipGroups>,
@@ -103,6 +104,8 @@ pub struct DesiredState {
     /// Other nodes that are not healthy according to the API. Groups reached by routes may be taken from them, even
     /// where their hellos are not received here.
     pub unhealthy_nodes: BTreeMap<NodeName, NodeHealth>,
+    /// Nodes that count as healthier for Services if their health is equal: this one is drained.
+    pub drain_targets: BTreeSet<NodeName>,
     /// Groups that show which cluster and Services this process is a candidate for.
     pub candidate_groups: CandidateGroups,
     /// Outside a cluster, health and preference for each of the groups.
@@ -115,6 +118,8 @@ pub struct DesiredState {
     pub is_single_node: bool,
     /// The process is shutting down: all groups are handed over.
     pub shutting_down: bool,
+    /// The node shuts down with it, so its kernel will not serve for long.
+    pub is_node_stopping: bool,
 }
 
 /// State of the interface, as far as the election needs it.

@@ -3,29 +3,20 @@
 //! The carrier of an interface with addresses is missing here: without it a node takes no part in that one election.
 
 use crate::model::config::{Config, OwnershipMode};
-use crate::model::proxy_readiness::ProxyStart;
+use crate::model::proxy_readiness::{ProxyHealth, ProxyStart};
 use crate::model::state::State;
-use crate::model::state::health::{KubeProxyHealth, Need, ServerHealth};
+use crate::model::state::health::{Need, ServerHealth};
 use std::fmt;
 use types::kubernetes::{Access, NodeHealth, NodeHealthByRole};
-
-/// Start of the notes about failed checks, by which `kube-vip doctor` finds them in the status.
-pub const FAILED_CHECK_PREFIX: &str = "failed check of ";
-
-/// Start of the notes about BGP peers of the ConfigMap, for the same purpose.
-pub const PEER_NOTE_PREFIX: &str = "BGP peer ";
-
-/// Reason of a failed check where nothing listens, or nothing answers in time.
-pub const NO_ANSWER: &str = "it does not answer";
 
 /// Whether the API of a cloud moves addresses to this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CloudAccess {
-    /// It does, or there is no cloud.
+    /// The cloud moves addresses to this node, or there is no cloud.
     Works,
-    /// It refuses addresses that other nodes get.
+    /// The cloud refuses this node addresses that other nodes get.
     RefusesThisNode,
-    /// It cannot be used.
+    /// The API of the cloud cannot be used.
     Fails,
 }
 
@@ -36,22 +27,22 @@ pub struct FailedCheck {
     pub need: Need,
     /// Why its check fails.
     pub reason: String,
-    /// The node is not ready for it.
+    /// Whether this failure makes the node not ready.
     pub is_blocking: bool,
 }
 
 impl fmt::Display for FailedCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{FAILED_CHECK_PREFIX}{}: {}", self.need.name(), self.reason)
+        write!(f, "failed check of {}: {}", self.need.name(), self.reason)
     }
 }
 
 /// How well this node can serve, and why.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assessment {
-    /// What it tells other nodes.
+    /// The health that this node reports to other nodes.
     pub health: NodeHealthByRole,
-    /// What it tells people.
+    /// The failed checks that this node shows to users.
     pub failed_checks: Vec<FailedCheck>,
 }
 
@@ -60,35 +51,33 @@ pub struct Assessment {
 pub fn assess(state: &State, config: &Config, cloud: CloudAccess) -> Assessment {
     let checks = &state.health;
     let access_to = |need: Need| checks.access.get(&need).copied();
-    let bgp_session = |is_elected: bool| match access_to(Need::BgpSession) {
-        // The routes are gone anyway, and have to be there when a session comes back.
-        Some(Access::Lost) if !is_elected => Some(Access::Unsure),
-        access => access,
-    };
     // Carrier alone confirms nothing: the checks of the API and of etcd do.
     let link = access_to(Need::ClusterLink).filter(|access| *access != Access::Confirmed);
-    let mut health = NodeHealthByRole::default();
+    let mut health = NodeHealthByRole::services(state.own_node_health(&config.node));
     let mut unmet = Vec::new();
 
-    if let Some(node) = state.cluster.node(&config.node) {
-        health.services = node.health;
-    }
-    if checks.kube_proxy == KubeProxyHealth::Failing || checks.proxy_start == ProxyStart::Awaited {
+    if matches!(checks.kube_proxy, ProxyHealth::Failing | ProxyHealth::Silent)
+        || checks.proxy_start == ProxyStart::Awaited
+    {
         health.services = health.services.max(NodeHealth::FAILING);
         unmet.push(Need::KubeProxy);
     }
     let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
-    // A cloud would move all its addresses for it, and that interrupts them.
+    // Where a cloud routes the addresses, ignore the BGP sessions of pools: one lost session would move all
+    // addresses of this node, and a move in a cloud interrupts traffic.
     let pool_sessions = access_to(Need::PoolSessions).filter(|_| !config.routed_by_cloud);
-    let sessions = bgp_session(is_elected).max(pool_sessions);
+    let sessions = access_to(Need::BgpSession).max(pool_sessions);
     let api = access_to(Need::Api).max(link);
     health.services_access = worse(api, sessions);
     let api = api.unwrap_or_default();
-    if health.services_access > api && (pool_sessions.is_some() || has_pool_with_own_mode(state)) {
+    let has_addresses_that_stay =
+        !is_elected || pool_sessions.is_some() || has_pool_with_own_mode(state);
+    if health.services_access > api && has_addresses_that_stay {
         if api == Access::Confirmed {
             health.lacks_only_bgp = true;
         } else {
-            // Without that flag a lost session would move the addresses of the pool, too.
+            // Report only the access to the API. Without `lacks_only_bgp`, a lost BGP session would also move
+            // the addresses that should stay on this node.
             health.services_access = api;
         }
     }
@@ -101,8 +90,13 @@ pub fn assess(state: &State, config: &Config, cloud: CloudAccess) -> Assessment 
         // A server that does not answer says nothing about its etcd, and may only be busy.
         if checks.server().is_serving() {
             let own_checks = access_to(Need::Etcd).max(access_to(Need::Ports)).max(link);
-            health.control_plane_access =
-                worse(own_checks, bgp_session(control_plane.leader_election));
+            let session = match access_to(Need::BgpSession) {
+                // Without an election, a lost session is no reason to withdraw the route: the router has
+                // dropped it anyway, and has to get it again as soon as a session comes back.
+                Some(Access::Lost) if !control_plane.leader_election => Some(Access::Unsure),
+                access => access,
+            };
+            health.control_plane_access = worse(own_checks, session);
         }
         if checks.health_check.is_none() && checks.server == ServerHealth::Down {
             unmet.push(Need::ApiServer);
@@ -112,18 +106,10 @@ pub fn assess(state: &State, config: &Config, cloud: CloudAccess) -> Assessment 
         unmet.push(Need::HealthUrl);
     }
 
-    // It is no access: the other nodes have shown that they do not share this fault.
-    if access_to(Need::LinkQuality) == Some(Access::Lost) {
-        health.services = health.services.max(NodeHealth::FAILING);
-        if config.control_plane.is_some() {
-            // Not down, because that would make a node without an API server as good as this one.
-            health.control_plane = health.control_plane.max(NodeHealth::UNRESPONSIVE);
-        }
-    }
-
     match cloud {
         CloudAccess::Works => {}
-        // Spreading would go on to hand this node one working group after the other.
+        // Exclude this node. Otherwise spreading would keep handing it groups that work elsewhere, and the
+        // cloud would refuse each of them.
         CloudAccess::RefusesThisNode => health.services = health.services.max(NodeHealth::EXCLUDED),
         CloudAccess::Fails => {
             health.services = NodeHealth::FAILING;
@@ -159,13 +145,13 @@ fn failed_check(need: Need, state: &State, config: &Config) -> FailedCheck {
         Need::ApiServer => !config.arp,
         // Routers often peer with some of the nodes only; the others must not stop a rollout.
         Need::BgpSession | Need::PoolSessions => false,
-        // It may have been removed for good, in favour of a network plugin.
-        Need::KubeProxy => reason != NO_ANSWER,
+        Need::KubeProxy => {
+            state.health.kube_proxy == ProxyHealth::Failing
+                || state.health.proxy_start == ProxyStart::Awaited
+        }
         // If the link is really needed, the checks of the API and of etcd fail, too.
         Need::ClusterLink => false,
-        // A new pod would have the same cable, so a rollout must not wait for it.
-        Need::LinkQuality => false,
-        Need::Etcd | Need::Ports | Need::HealthUrl | Need::Api => true,
+        Need::Etcd | Need::Ports | Need::HealthUrl | Need::Api | Need::FirstSessions => true,
     };
     FailedCheck { need, reason: reason.to_owned(), is_blocking }
 }

@@ -2,12 +2,14 @@
 //! same texts.
 
 use crate::model::config::UnusableMode;
+use crate::model::interface::HostAddress;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use types::address::{InvalidVipError, Vip};
 use types::annotations::{IGNORE, LEASE_NAME, LOADBALANCER_IPS, METALLB_POOL, WITHOUT_ENDPOINTS};
 use types::kubernetes::{NodeName, ObjectKey, Service, ServiceKey, TrafficPolicy};
+use types::node_status::problem::{NodeProblem, ProblemKind, ServiceCause};
 use types::placement::settings::ClassRule;
 use types::ready::Problem;
 use types::reason::Reason;
@@ -53,7 +55,7 @@ pub enum NotAnnouncedReason {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MissingAddress {
     /// Value in JSON.
-    pub label: &'static str,
+    pub label: ServiceCause,
     /// Text for `kube-vip status`.
     pub explanation: String,
     /// What its Event says.
@@ -65,28 +67,34 @@ pub struct MissingAddress {
 impl NotAnnouncedReason {
     /// Value in JSON.
     #[must_use]
-    pub const fn label(&self) -> &'static str {
+    pub const fn label(&self) -> ServiceCause {
         match self {
-            Self::Ignored | Self::NodeAddresses => "ignored",
-            Self::ForeignClass => "class",
-            Self::Deleting => "deleting",
-            Self::NoAddress => "noAddress",
-            Self::AddressInvalid(_) => "addressInvalid",
+            Self::Ignored | Self::NodeAddresses => ServiceCause::Ignored,
+            Self::ForeignClass => ServiceCause::Class,
+            Self::Deleting => ServiceCause::Deleting,
+            Self::NoAddress => ServiceCause::NoAddress,
+            Self::AddressInvalid(_) => ServiceCause::AddressInvalid,
             Self::AddressMissing(missing) => missing.label,
-            Self::NoEndpoints => "noEndpoints",
-            Self::AddressTaken(_) | Self::HostAddress(_) => "addressTaken",
-            Self::LimitExceeded(_) => "limitExceeded",
-            Self::InterfaceInvalid(_) => "interfaceInvalid",
-            Self::NotAllowed(_) | Self::PoolsUnreadable(_) => "notAllowed",
-            Self::PoolUnknown(_) => "poolUnknown",
-            Self::ModeUnsupported(_) => "modeUnsupported",
+            Self::NoEndpoints => ServiceCause::NoEndpoints,
+            Self::AddressTaken(_) | Self::HostAddress(_) => ServiceCause::AddressTaken,
+            Self::LimitExceeded(_) => ServiceCause::LimitExceeded,
+            Self::InterfaceInvalid(_) => ServiceCause::InterfaceInvalid,
+            Self::NotAllowed(_) | Self::PoolsUnreadable(_) => ServiceCause::NotAllowed,
+            Self::PoolUnknown(_) => ServiceCause::PoolUnknown,
+            Self::ModeUnsupported(_) => ServiceCause::ModeUnsupported,
         }
     }
 
     /// Says why `service` is not announced and what to do about it. `class` is the class that this program handles.
     #[must_use]
     pub fn explanation(&self, service: &Service, class: &ClassRule) -> String {
-        match self {
+        self.problem(service, class).to_string()
+    }
+
+    /// Returns the same as a value.
+    #[must_use]
+    pub fn problem(&self, service: &Service, class: &ClassRule) -> NodeProblem {
+        let cause = match self {
             Self::Ignored if service.options.is_cloud_control_plane => format!(
                 "annotation {METALLB_POOL} marks it as the control-plane Service of a cloud's controller, which moves its address"
             ),
@@ -114,47 +122,71 @@ impl NotAnnouncedReason {
                 "its pool has the addresses of nodes, which need no announcement".to_owned()
             }
             Self::Deleting => "being deleted: if it stays, look at its finalizers".to_owned(),
-            Self::NoAddress if !service.ingress.is_empty() => format!(
-                "its address is only in the status: set disable_service_updates if another controller writes it there, or the \
-                 annotation {LOADBALANCER_IPS}; addresses of nodes are never announced"
-            ),
-            Self::NoAddress => format!(
-                "no address yet: \"kubectl describe service\" shows why, or set the annotation {LOADBALANCER_IPS}"
-            ),
-            Self::AddressInvalid(error) => {
-                format!("{error}: correct the annotation {LOADBALANCER_IPS} or spec.loadBalancerIP")
+            Self::NoAddress if !service.ingress.is_empty() => {
+                return not_announced(
+                    "its address is only in the status",
+                    format!(
+                        "set disable_service_updates if another controller writes it there, or the annotation {LOADBALANCER_IPS}; \
+                 addresses of nodes are never announced"
+                    ),
+                );
             }
+            Self::NoAddress => {
+                return not_announced(
+                    "no address yet",
+                    format!(
+                        "\"kubectl describe service\" shows why, or set the annotation {LOADBALANCER_IPS}"
+                    ),
+                );
+            }
+            Self::AddressInvalid(error) => {
+                return not_announced(
+                    error.to_string(),
+                    format!("correct the annotation {LOADBALANCER_IPS} or spec.loadBalancerIP"),
+                );
+            }
+            Self::PoolsUnreadable(key) => {
+                return not_announced(
+                    format!(
+                        "tenant_isolation is set, and kube-vip may not read the ConfigMap {key}"
+                    ),
+                    "ask the administrator to grant list and watch on that ConfigMap",
+                );
+            }
+            Self::NoEndpoints => return no_endpoints_problem(service.traffic_policy),
+            Self::ModeUnsupported(mode) => return unusable_mode_problem(*mode),
             Self::AddressMissing(missing) => missing.explanation.clone(),
-            Self::NoEndpoints => no_endpoints_message(service.traffic_policy),
             Self::AddressTaken(detail)
             | Self::HostAddress(detail)
             | Self::LimitExceeded(detail)
             | Self::InterfaceInvalid(detail)
             | Self::PoolUnknown(detail)
             | Self::NotAllowed(detail) => detail.clone(),
-            Self::PoolsUnreadable(key) => format!(
-                "tenant_isolation is set, and kube-vip may not read the ConfigMap {key}: ask the \
-                 administrator to grant list and watch on that ConfigMap"
-            ),
-            Self::ModeUnsupported(mode) => unusable_mode_message(*mode),
-        }
+        };
+        NodeProblem::new(ProblemKind::NotAnnounced, cause)
     }
 }
 
-fn no_endpoints_message(policy: TrafficPolicy) -> String {
+fn not_announced(cause: impl Into<String>, remedy: impl Into<String>) -> NodeProblem {
+    NodeProblem::with_remedy(ProblemKind::NotAnnounced, cause, remedy)
+}
+
+fn no_endpoints_problem(policy: TrafficPolicy) -> NodeProblem {
     match policy {
-        TrafficPolicy::Local => {
-            "no node has a ready pod of this Service, which externalTrafficPolicy Local needs: \
-             check its pods and its selector"
-                .to_owned()
-        }
-        TrafficPolicy::Cluster => {
-            format!(
-                "no endpoints: check its pods and its selector, or set the annotation {WITHOUT_ENDPOINTS}"
-            )
-        }
+        TrafficPolicy::Local => not_announced(
+            "no node has a ready pod of this Service, which externalTrafficPolicy Local needs",
+            "check its pods and its selector",
+        ),
+        TrafficPolicy::Cluster => not_announced(
+            "no endpoints",
+            format!("check its pods and its selector, or set the annotation {WITHOUT_ENDPOINTS}"),
+        ),
     }
 }
+
+/// What a node says if its role allows neither EndpointSlices nor Endpoints.
+pub const ENDPOINTS_FORBIDDEN: &str = "kube-vip may not list and watch endpointslices (discovery.k8s.io), so it may announce a Service \
+    with externalTrafficPolicy Local or with egress on a node without its pods: grant that right, as \"kube-vip manifest rbac\" does";
 
 /// Warnings by Service. Plans share those that have not changed.
 pub type Warnings = BTreeMap<ServiceKey, Arc<ServiceWarnings>>;
@@ -269,7 +301,7 @@ impl fmt::Display for ServiceWarning {
             | Self::NoAddress(detail)
             | Self::NotAnnounced(detail) => write!(f, "not announced: {detail}"),
             Self::NoEndpoints(policy) => {
-                write!(f, "not announced: {}", no_endpoints_message(*policy))
+                write!(f, "not announced: {}", no_endpoints_problem(*policy))
             }
             Self::LeaseNameIgnored(detail) => {
                 write!(f, "ignoring {LEASE_NAME}: {detail}")
@@ -282,7 +314,7 @@ impl fmt::Display for ServiceWarning {
                  host to the name of its Node"
             ),
             Self::ModeUnsupported(mode) => {
-                write!(f, "not announced: {}", unusable_mode_message(*mode))
+                write!(f, "not announced: {}", unusable_mode_problem(*mode))
             }
             Self::AddressInvalid(detail) => {
                 write!(f, "not announced: {detail}; correct the annotation {LOADBALANCER_IPS}")
@@ -291,8 +323,11 @@ impl fmt::Display for ServiceWarning {
     }
 }
 
-fn unusable_mode_message(mode: UnusableMode) -> String {
-    format!("{mode}: enable ARP (vip_arp), BGP (bgp_enable) or routes (vip_routingtable)")
+fn unusable_mode_problem(mode: UnusableMode) -> NodeProblem {
+    not_announced(
+        mode.to_string(),
+        "enable ARP (vip_arp), BGP (bgp_enable) or routes (vip_routingtable)",
+    )
 }
 
 /// Problem of this node, logged when it begins.
@@ -331,6 +366,8 @@ pub enum NodeError {
     NoControlPlaneAddress(String),
     /// The control-plane address is a regular address of this host.
     ControlPlaneAddressIsLocal(Vip),
+    /// Another program has put the control-plane address on an interface of this node, or has left it there.
+    ForeignControlPlaneAddress(NodeName, HostAddress),
     /// A VIP is announced on one interface, and belongs to the subnet of another.
     VipOfOtherInterface {
         /// The address.
@@ -379,6 +416,7 @@ impl NodeError {
             | Self::LabelTooLong(_)
             | Self::NodeUnknown(_)
             | Self::VipIsNodeAddress(_)
+            | Self::ForeignControlPlaneAddress(..)
             | Self::CloudAssignmentFailed(..)
             | Self::VipOfOtherInterface { .. }
             | Self::NoElectionInterface(_) => false,
@@ -435,7 +473,7 @@ impl fmt::Display for NodeError {
                 write!(
                     f,
                     "the cluster has no Node {name}, so Services with externalTrafficPolicy Local are not announced \
-                     here: set vip_nodename to the name of this Node"
+                     here: set vip_nodename to the name of this Node, unless the machine is joining or was removed"
                 )
             }
             Self::NoControlPlaneAddress(names) => write!(
@@ -449,6 +487,11 @@ impl fmt::Display for NodeError {
                      \"address\" to one that no host uses"
                 )
             }
+            Self::ForeignControlPlaneAddress(node, HostAddress { interface, ip, prefix_len, .. }) => write!(
+                f,
+                "the control-plane address cannot fail over, because {node} has it from another program, such as the \
+                 original kube-vip or keepalived: stop that program, and run \"ip address del {ip}/{prefix_len} dev {interface}\" on {node}"
+            ),
             Self::VipOfOtherInterface { vip, announced_on, belongs_to } => write!(
                 f,
                 "{vip} is announced on {announced_on} and belongs to the network of {belongs_to}, whose hosts do not learn of \

@@ -2,35 +2,40 @@
 
 use crate::model::config::Config;
 use crate::model::state::State;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use crate::model::state::health::KubeProxyHealth;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 use types::backoff::Backoff;
 use types::kubernetes::{Service, TrafficPolicy};
+
+/// Where kube-proxy listens as a rule. k3s takes the second on a node whose address is IPv6.
+pub const LOOPBACK: [IpAddr; 2] =
+    [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
 
 /// Delays between two health checks of a Service that fail.
 pub const CHECK_BACKOFF: Backoff =
     Backoff { first: Duration::from_millis(20), max: Duration::from_millis(500) };
 
-/// What is known of kube-proxy, for one node and one Service.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct ProxyFacts {
-    /// Whether the `healthCheckNodePort` of the Service reports an endpoint on the node; `None` if there is no such check.
-    pub has_endpoint: Option<bool>,
-    /// kube-proxy works on the node.
-    pub works_here: bool,
-    /// It is found on any node.
-    pub is_in_use: bool,
+/// What the health check of kube-proxy on this node says.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ProxyHealth {
+    /// Nothing yet: it has not started, or the node has none.
+    #[default]
+    NeverSeen,
+    /// It passes.
+    Serving,
+    /// It reports an error.
+    Failing,
+    /// It has stopped answering, and may have been removed for good in favour of a network plugin.
+    Silent,
 }
 
-impl ProxyFacts {
-    /// Returns whether the node can serve the Service.
-    #[must_use]
-    pub const fn can_serve(self) -> bool {
-        match self.has_endpoint {
-            // That check shows by itself that a proxy has the rules.
-            Some(has_endpoint) => has_endpoint,
-            // If it is found on no node, the cluster has another proxy, or one that listens elsewhere.
-            None => self.works_here || !self.is_in_use,
+impl From<ProxyHealth> for KubeProxyHealth {
+    fn from(health: ProxyHealth) -> Self {
+        match health {
+            ProxyHealth::NeverSeen => Self::Unknown,
+            ProxyHealth::Serving => Self::Healthy,
+            ProxyHealth::Failing | ProxyHealth::Silent => Self::Failing,
         }
     }
 }
@@ -52,7 +57,7 @@ pub enum ProxyStart {
 pub fn proxy_addresses(state: &State, config: &Config) -> Vec<IpAddr> {
     let own =
         state.cluster.node(&config.node).into_iter().flat_map(|node| state.addresses_of(node));
-    own.chain([Ipv4Addr::LOCALHOST.into()]).collect()
+    LOOPBACK.into_iter().chain(own).collect()
 }
 
 /// Returns where kube-proxy may answer the health check of `service` on this node; nothing unless it has the policy Local.

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use types::address::Vip;
-use types::kubernetes::Node;
+use types::kubernetes::{Node, NodeHealth, NodeName};
 
 /// State of the cluster and of this host, without that of features.
 #[derive(Debug, Clone, Default)]
@@ -52,6 +52,21 @@ impl State {
     /// to whichever node has that now.
     pub fn addresses_of(&self, node: &Node) -> impl Iterator<Item = IpAddr> {
         node.addresses.iter().copied().filter(|ip| !self.is_vip(*ip))
+    }
+
+    /// Returns the health of the Node of this host, which is called `name`. A machine that joins or was removed has no Node, and so no
+    /// kube-proxy. One whose address belongs to some Node only has a wrong name.
+    #[must_use]
+    pub fn own_node_health(&self, name: &NodeName) -> NodeHealth {
+        // A dead Node with the address may be that of the machine which this one replaces.
+        let is_this_host = |node: &Node| {
+            node.health < NodeHealth::FAILING
+                && self.addresses_of(node).any(|ip| self.network.has_own_address(ip))
+        };
+        if self.cluster.is_unknown_node(name) && !self.cluster.nodes().any(is_this_host) {
+            return NodeHealth::FAILING;
+        }
+        self.cluster.node(name).map(|node| node.health).unwrap_or_default()
     }
 
     /// Returns the addresses of Nodes in the subnets of `interface`, without those of this host.

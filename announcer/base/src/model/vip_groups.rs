@@ -101,6 +101,8 @@ pub struct Ownership {
     pub shutdown: ShutdownProgress,
     /// Groups that another node owns now, and that routers may still send to this node for.
     pub draining: BTreeSet<GroupId>,
+    /// Addresses that this node has dropped, and that no other node is known to have. They may come back, with their connections.
+    pub without_successor: BTreeSet<Vip>,
     /// Nodes, by role, that are so much healthier than this one that it hands its groups over to them.
     pub healthier_nodes: BTreeMap<Role, BTreeSet<NodeName>>,
 }

@@ -1,6 +1,6 @@
 //! Netlink requests that list and destroy TCP sockets (sock_diag(7)).
 
-use crate::wire::netlink::{NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, encode_message};
+use crate::wire::netlink::{AttributeIter, NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, encode_message};
 use std::net::{IpAddr, SocketAddr};
 use types::address::Family;
 
@@ -10,9 +10,14 @@ const AF_INET: u8 = 2;
 const AF_INET6: u8 = 10;
 const IPPROTO_TCP: u8 = 6;
 /// The states in which the other end may wait for data: `TCP_ESTABLISHED` and `TCP_CLOSE_WAIT`.
-const OPEN_STATES: u32 = 1 << 1 | 1 << 8;
+const OPEN_STATES: u32 = 1 << TCP_ESTABLISHED | 1 << 8;
 /// Length of `inet_diag_sockid`.
 const ID_LENGTH: usize = 48;
+const TCP_ESTABLISHED: u8 = 1;
+/// The attribute with `tcp_info`.
+const INET_DIAG_INFO: u8 = 2;
+/// Where that has `tcpi_bytes_acked` and `tcpi_bytes_received`, since Linux 4.1.
+const BYTE_COUNTERS_OFFSET: usize = 120;
 
 /// The socket of an open TCP connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,6 +28,8 @@ pub struct TcpSocket {
     pub remote: SocketAddr,
     /// Zero while no process has it.
     pub inode: u32,
+    /// Bytes that have arrived in each direction, at least. Zero once the other end has closed.
+    pub exchanged_bytes: u64,
     family: u8,
     id: [u8; ID_LENGTH],
 }
@@ -31,7 +38,7 @@ impl TcpSocket {
     /// Parses `inet_diag_msg`.
     #[must_use]
     pub fn decode(body: &[u8]) -> Option<Self> {
-        let (&[family, _state, _timer, _retransmits], rest) = body.split_first_chunk()?;
+        let (&[family, state, _timer, _retransmits], rest) = body.split_first_chunk()?;
         let id: [u8; ID_LENGTH] = *rest.first_chunk()?;
         let end = |port_at: usize, address_at: usize| {
             let address = id.get(address_at..)?;
@@ -42,9 +49,19 @@ impl TcpSocket {
             };
             Some(SocketAddr::new(ip, u16::from_be_bytes(*id.get(port_at..)?.first_chunk()?)))
         };
-        // Behind the timer, two queue lengths and the user.
+        // In `inet_diag_msg`, four 32-bit fields lie between the socket ID and the inode: the timer's expiry,
+        // two queue lengths and the user ID.
         let inode = u32::from_ne_bytes(*rest.get(ID_LENGTH + 16..)?.first_chunk()?);
-        Some(Self { local: end(0, 4)?, remote: end(2, 20)?, inode, family, id })
+        let exchanged =
+            exchanged_bytes(rest.get(ID_LENGTH + 20..)?).filter(|_| state == TCP_ESTABLISHED);
+        Some(Self {
+            local: end(0, 4)?,
+            remote: end(2, 20)?,
+            inode,
+            exchanged_bytes: exchanged.unwrap_or(0),
+            family,
+            id,
+        })
     }
 
     /// Returns the request that closes it, and sends a reset to the other end.
@@ -52,6 +69,14 @@ impl TcpSocket {
     pub fn destroy_request(&self) -> Vec<u8> {
         encode_request(SOCK_DESTROY, NLM_F_ACK, self.family, &self.id)
     }
+}
+
+fn exchanged_bytes(attributes: &[u8]) -> Option<u64> {
+    let (_, info) = AttributeIter::new(attributes)
+        .flatten()
+        .find(|(kind, _)| *kind == u16::from(INET_DIAG_INFO))?;
+    let (acknowledged, rest) = info.get(BYTE_COUNTERS_OFFSET..)?.split_first_chunk()?;
+    Some(u64::from_ne_bytes(*acknowledged).min(u64::from_ne_bytes(*rest.first_chunk()?)))
 }
 
 /// Returns the request for the sockets of all open connections in `family`.
@@ -63,6 +88,8 @@ pub fn list_request(family: Family) -> Vec<u8> {
 
 /// Encodes `inet_diag_req_v2`.
 fn encode_request(message_type: u16, flags: u16, family: u8, id: &[u8]) -> Vec<u8> {
-    let header = [&[family, IPPROTO_TCP, 0, 0], &OPEN_STATES.to_ne_bytes(), id].concat();
+    let wanted_attributes = 1 << (INET_DIAG_INFO - 1);
+    let header =
+        [&[family, IPPROTO_TCP, wanted_attributes, 0], &OPEN_STATES.to_ne_bytes(), id].concat();
     encode_message(message_type, NLM_F_REQUEST | flags, 1, &header, &[])
 }

@@ -11,8 +11,8 @@ const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(1);
 const FIRST_ANSWER_TIME: Duration = Duration::from_millis(30);
 /// Time without any received frame after which probes are sent.
 const ISOLATION_PROBE_AFTER: Duration = Duration::from_secs(1);
-/// Time without any received frame after which this node is isolated.
-const ISOLATED_AFTER: Duration = Duration::from_millis(1_500);
+/// Time without any received frame after which this node is isolated. An older witness proves nothing.
+pub(super) const ISOLATED_AFTER: Duration = Duration::from_millis(1_500);
 /// Pause without ownership after another host used the name of this node.
 const NAME_CONFLICT_PAUSE: Duration = Duration::from_secs(3);
 

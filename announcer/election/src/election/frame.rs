@@ -8,7 +8,7 @@
 //! +                                                               +
 //! |                                                               |
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-//! |  Version (1)  |CPA|SvA|B 0 E S|    Health     |     Kind      |
+//! |  Version (1)  |CPA|SvA|B F E S|    Health     |     Kind      |
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
 //! |                                                               |
 //! +                            Boot ID                            +
@@ -95,6 +95,8 @@ const VERSION: u8 = 1;
 const SIGNED_FLAG: u8 = 1;
 /// Flag: [`Hello::knows_egress`].
 const EGRESS_FLAG: u8 = 2;
+/// Flag: [`Hello::fence_yields`].
+const FENCE_FLAG: u8 = 4;
 /// Flag: [`NodeHealthByRole::lacks_only_bgp`].
 const ONLY_BGP_FLAG: u8 = 8;
 /// Position among the flags of the two bits of [`NodeHealthByRole::services_access`].
@@ -220,6 +222,7 @@ pub fn decode(octets: &[u8], key: Option<&HelloKey>) -> Result<Hello, DecodeHell
         forwarding: advert.map(Box::new),
         candidacies: listed.unwrap_or_default(),
         knows_egress: flags & EGRESS_FLAG != 0,
+        fence_yields: flags & FENCE_FLAG != 0,
         lossy_nodes: lossy.unwrap_or_default(),
     })
 }
@@ -374,6 +377,7 @@ pub fn encode(hello: &Hello, key: Option<&HelloKey>) -> Result<Vec<u8>, EncodeHe
     octets.extend(MAGIC);
     let flags = if key.is_some() { SIGNED_FLAG } else { 0 };
     let flags = flags | if hello.knows_egress { EGRESS_FLAG } else { 0 };
+    let flags = flags | if hello.fence_yields { FENCE_FLAG } else { 0 };
     let flags = flags | access_flags(hello.health);
     octets.extend([VERSION, flags, health_to_u8(hello.health), kind_to_u8(hello.kind)]);
     octets.extend(hello.process_start.0.to_be_bytes());

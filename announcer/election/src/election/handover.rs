@@ -14,7 +14,7 @@ use crate::model::vip_groups::VipGroup;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use types::kubernetes::{Access, NodeHealth, Role};
+use types::kubernetes::{Access, NodeHealth, NodeHealthByRole, NodeName, Role};
 use types::state_machine::Time;
 
 /// Timeout for the successor to accept.
@@ -24,7 +24,10 @@ const INSTALL_TIMEOUT: Duration = Duration::from_millis(100);
 /// Limit of that timeout with slow hellos. A successor does not wait longer for its nftables.
 const MAX_INSTALL_TIMEOUT: Duration = Duration::from_millis(500);
 /// Delay before a group that no successor accepted is offered again.
-const HANDOVER_RETRY_DELAY: Duration = Duration::from_secs(1);
+pub(super) const HANDOVER_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Time without a stall after which an address that has left an unresponsive API server may do so again. Its clients may be the
+/// load that stalls each server in turn, and each move resets them.
+const API_SERVER_SETTLE_TIME: Duration = Duration::from_secs(30);
 
 impl HelloElection {
     /// Starts and continues handovers.
@@ -96,7 +99,17 @@ impl HelloElection {
             Some(handover) => handover.on_refusal,
             None => OnRefusal::Keep,
         };
-        let limit = rank_key.filter(|_| !must_release);
+        let repeats_offers = now < held.repeats_offers_until && !self.desired.shutting_down;
+        let mut limit = rank_key.filter(|_| !must_release);
+        // Soon after the last stall of an API server, an unresponsive one counts only as slow (E43). No timer
+        // has to end that: a server that stays silent counts as down after some seconds.
+        if let Some(key) = limit.as_mut().filter(|key| key.health == NodeHealth::UNRESPONSIVE)
+            && let Some(held) = self.held_mut(group_id)
+            && held.last_stall_at.is_some_and(|at| now.since(at) < API_SERVER_SETTLE_TIME)
+        {
+            held.last_stall_at = Some(now);
+            key.health = NodeHealth::SLOW;
+        }
         let ranking = self.ranking(now, group_id, group);
         let is_new = |id: SenderId| !already_asked.contains(&id);
         let successor = match (due_peers, limit) {
@@ -111,7 +124,6 @@ impl HelloElection {
             (None, Some(limit)) => self.better_owner(ranking, limit, is_new),
             (None, None) => best_candidate(ranking, |member, _| is_new(member.id)),
         };
-        let repeats_offers = now < held.repeats_offers_until && !self.desired.shutting_down;
         match successor {
             Some(to) => self.offer_handover(now, group_id, to, already_asked, on_refusal),
             // The candidates may not have seen the edit that has made the group (E59).
@@ -142,7 +154,13 @@ impl HelloElection {
         let our_health = group.relevant_health(self.desired.health);
         let is_better = |member: &Member, theirs: RankKey| {
             let their_health = group.relevant_health(member.health);
-            // Either would make the member hand the group back.
+            let node = &member.sender.node;
+            if self.drains_to(node, their_health, group.role)
+                && group.nodes.health_of(node) <= group.nodes.health_of(&self.options.sender.node)
+            {
+                return true;
+            }
+            // A member that ranks worse, or lacks an access that this node has, would hand the group back.
             if theirs > ours || their_health.lacks_access_of(our_health, group.role) {
                 return false;
             }
@@ -154,7 +172,8 @@ impl HelloElection {
         if known.is_some() {
             return known;
         }
-        // Without the API this node does not learn of new endpoints. A member accepts only if it has one.
+        // Without the API this node does not learn of new endpoints, so it also tries members on which it
+        // knows none. A member accepts the group only if it has an endpoint.
         self.members_with_access_we_lack(now, group.role)
             .find(|member| {
                 is_new(member.id)
@@ -162,6 +181,16 @@ impl HelloElection {
                     && group.nodes.health_of(&member.sender.node).is_none()
             })
             .map(|member| member.sender.clone())
+    }
+
+    /// Returns whether this node is drained, and `node` with this `health` can take its Services (E28). Ranks do not depend on that,
+    /// so they are those of older versions.
+    pub(super) fn drains_to(&self, node: &NodeName, health: NodeHealthByRole, role: Role) -> bool {
+        role == Role::Services
+            && self.desired.drain_targets.contains(node)
+            // Only hellos tell whether `node` has a BGP session, and none arrive from another segment.
+            && !self.members.is_on_other_segment(&self.options.sender, node)
+            && role.can_serve(role.health_with_access(health.services, health.services_access))
     }
 
     fn lacks_access_of_a_member(&self, now: Time, role: Role) -> bool {

@@ -34,6 +34,11 @@ impl HelloElection {
         });
         let service_candidates =
             self.members.all().filter_map(|member| member.candidate_groups.services);
+        let lossy = self.members.all().filter(|member| member.loss.is_lasting);
+        // Nobody here can cordon a node of another cluster. Peers outside a cluster hear only their own.
+        let lossy = lossy.filter(|member| {
+            self.is_of_this_cluster(member.candidate_groups) || !self.desired.peer_vips.is_empty()
+        });
         let heard = HeardMembers {
             nodes: announcers().map(|member| member.sender.node.clone()).collect(),
             running_nodes: running.map(|member| member.sender.node.clone()).collect(),
@@ -49,8 +54,7 @@ impl HelloElection {
             has_witnesses: self.members.live(now).count() >= MIN_WITNESSES,
             address_conflicts: self.heard_members.address_conflicts,
             restarting_owners: self.restarting_owners_to_check(now),
-            has_lossy_link: self.has_lossy_link(),
-            lossy_interface: None,
+            lossy_nodes: lossy.map(|member| member.sender.node.clone()).collect(),
         };
         if heard != *self.heard_members {
             self.heard_members = Arc::new(heard);

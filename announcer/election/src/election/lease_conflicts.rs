@@ -145,7 +145,8 @@ impl HelloElection {
         let is_on_segment_only = !policy.record_takes_precedence
             && !policy.respect_unheard_holder
             && self.desired.groups.get(&group_id).is_some_and(|group| !group.routed);
-        // What came before the last hello says nothing about the split.
+        // Answers of other hosts count only if they came after the last hello of any member. Earlier ones may
+        // be from before the segment was split.
         let hellos = self.members.all().map(|member| member.received_at);
         let split_at = hellos.max().unwrap_or_default() + self.options.interval;
         let since = |age| Time::at(now.since_start().saturating_sub(age)).max(split_at);
@@ -194,8 +195,17 @@ impl HelloElection {
                 .filter(|_| role == Role::Services)
                 .map(|(node, health)| (node, NodeHealthByRole::services(health)));
             let all_nodes = self.live_members_in_role(now, role).chain(known_by_lease);
-            let healthier = all_nodes.filter(|(_, their_health)| {
-                // The second condition keeps the routes here while the other node has no session.
+            let healthier = all_nodes.filter(|(node, their_health)| {
+                if self.drains_to(node, *their_health, role) {
+                    return true;
+                }
+                // The routes stay here while only the other node has no session.
+                let lacks_session = role == Role::Services
+                    && their_health.lacks_only_bgp
+                    && their_health.services_access == Access::Lost;
+                if lacks_session && self.desired.health.services_access != Access::Lost {
+                    return false;
+                }
                 our_health.yields_to(their_health.ignoring_bgp(), role)
                     && self.desired.health.yields_to(*their_health, role)
             });

@@ -3,7 +3,7 @@
 use crate::election::failure_detector::{FailureDetector, TIMEOUT_INTERVALS};
 use crate::election::frame_loss::LossMeter;
 use crate::model::hello::{
-    BootId, Candidacy, CandidateGroups, Epoch, GroupId, Hello, HelloKind, LossyNode, ReportedState,
+    BootId, Candidacy, CandidateGroups, Epoch, GroupId, Hello, HelloKind, ReportedState,
     STATEMENTS_PER_HELLO, Sender, SenderId,
 };
 use crate::model::interface_input::DesiredState;
@@ -45,6 +45,7 @@ pub(super) struct Member {
     pub(super) candidate_groups: CandidateGroups,
     candidacies: Vec<Candidacy>,
     pub(super) knows_egress: bool,
+    fence_yields: bool,
     /// Hardware addresses that its kernel answers from.
     pub(super) macs: BTreeSet<MacAddress>,
     /// Source address of its hellos.
@@ -71,8 +72,7 @@ pub(super) struct Member {
     requested_hellos_at: Option<Time>,
     /// Loss of its hellos on their way to this node.
     pub(super) loss: LossMeter,
-    /// Nodes whose hellos it loses.
-    pub(super) lossy_nodes: Vec<LossyNode>,
+
     failure_detector: FailureDetector,
     /// Time without a hello after which it counts as silent.
     timeout: Duration,
@@ -113,6 +113,7 @@ impl Member {
             candidate_groups: hello.candidate_groups,
             candidacies: Vec::new(),
             knows_egress: hello.knows_egress,
+            fence_yields: hello.fence_yields,
             macs: BTreeSet::new(),
             mac,
             interface_mac: mac,
@@ -128,7 +129,6 @@ impl Member {
             heard: Vec::new(),
             requested_hellos_at: None,
             loss: LossMeter::default(),
-            lossy_nodes: Vec::new(),
             failure_detector: FailureDetector::default(),
             timeout: hello.interval,
             claims_by_group: BTreeMap::new(),
@@ -187,6 +187,11 @@ impl Member {
     pub(super) fn is_restarting(&self, now: Time) -> bool {
         let is_answering = |time| now < self.last_hello_at + time;
         self.shutting_down && self.owned_count > 0 && self.answer_time.is_some_and(is_answering)
+    }
+
+    /// Returns whether its process is gone, and its kernel would leave its addresses to a new owner (E34).
+    pub(super) fn yields_to_new_owner(&self, now: Time) -> bool {
+        self.is_restarting(now) || (self.fence_yields && self.is_silent(now))
     }
 
     /// Returns whether a hello has arrived within the timeout, without any extension of the deadline.
@@ -253,15 +258,14 @@ impl Member {
         let shutting_down = hello.kind == HelloKind::Goodbye;
         let properties = (hello.health, hello.candidate_groups, shutting_down);
         let changed = (self.health, self.candidate_groups, self.shutting_down) != properties
-            || self.candidacies != hello.candidacies
-            || self.lossy_nodes != hello.lossy_nodes;
-        self.lossy_nodes.clone_from(&hello.lossy_nodes);
+            || self.candidacies != hello.candidacies;
         self.heard.clone_from(&hello.recent_senders);
         if hello.kind == HelloKind::Solicit {
             self.requested_hellos_at = Some(self.received_at);
         }
         self.candidacies.clone_from(&hello.candidacies);
         self.knows_egress = hello.knows_egress;
+        self.fence_yields = hello.fence_yields;
         (self.health, self.candidate_groups) = (hello.health, hello.candidate_groups);
         self.shutting_down = shutting_down;
         self.interval = hello.interval;
@@ -396,7 +400,7 @@ impl Members {
         if was_silent {
             self.changed_at = now;
         }
-        let loss_changed = member.loss.record_hello(hello, was_silent);
+        let loss_changed = member.loss.record_hello(now, hello, was_silent);
         member.sequence = hello.sequence;
         member.round = hello.multicast_sequence();
         member.last_hello_at = member.last_hello_at.max(now);

@@ -15,6 +15,11 @@ define_settings! {
             kind: Bool, default_description: "true with ARP, else false", parser: parse_go_bool,
             help: "Elect one owner for the VIPs. Always on with ARP; without an election every node that can serve a VIP announces it.",
         }
+        SERVICES_LEADER_ELECTION: bool {
+            flag: "servicesLeaderElection", variable: "svc_leaderelection",
+            kind: Bool, default: "true", parser: parse_go_bool,
+            help: "Apply vip_leaderelection to Services, too. With false and without ARP, it elects only for the control plane, as in the original kube-vip with BGP.",
+        }
         SERVICES_ELECTION: bool {
             flag: "servicesElection", variable: "svc_election", keys: &["enableServicesElection"],
             kind: Bool, default: "false", parser: parse_go_bool,

@@ -1,6 +1,7 @@
 //! Begin and end of an ownership. A takeover raises the epoch and probes new addresses; a release is sent after the
 //! addresses have left the interface.
 
+use crate::election::handover::HANDOVER_RETRY_DELAY;
 use crate::election::peer_vips::Successors;
 use crate::election::regrouping::OldGroup;
 use crate::election::takeover::Takeover;
@@ -13,7 +14,7 @@ use crate::model::vip_groups::{NO_VIPS, OwnedGroup, TakeoverReason, VipGroup};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use types::address::Vip;
-use types::kubernetes::Role;
+use types::kubernetes::{NodeHealth, Role};
 use types::state_machine::Time;
 
 /// Longest time for addresses to leave the interface, and for routers to choose another path.
@@ -31,12 +32,14 @@ impl HelloElection {
         takeover: Takeover,
     ) {
         let Takeover { reason, owner_silence, is_provisional } = takeover;
+        self.note_successor(group_id, false);
         let provisional = is_provisional.then(|| self.new_provisional(now, group_id));
         // A peer that has released the group may never have had its addresses, because one that is not heard has them (E44).
         let may_have_unheard_owner = self.options.policy.respect_unheard_holder
             && (self.recorded_owners.is_none()
                 || self.lease(now, group_id).unheard_holder().is_some());
-        // The record expires on all peers together, and they cannot hear each other.
+        // The record of the last owner expires on all peers at the same time. If they cannot hear each other,
+        // several may take the group at once, so wait for the record to name one.
         let may_have_rivals = self.options.policy.respect_unheard_holder
             && reason == TakeoverReason::Unowned
             && !self.members.has_live(now)
@@ -81,7 +84,21 @@ impl HelloElection {
             matches!(reason, TakeoverReason::OwnerSilent(_)) && !owner_silence.is_zero();
         state.owner_lost_at =
             was_silent.then(|| Time::at(now.since_start().saturating_sub(owner_silence)));
+        let follows_stall = group.role == Role::ControlPlane
+            && self
+                .members
+                .live_claimant(group_id, now)
+                .is_some_and(|(owner, _)| owner.health.control_plane == NodeHealth::UNRESPONSIVE);
+        // The API server of a new process counts as down until its first probe is answered (E43).
+        let awaits_first_probe =
+            group.role == Role::ControlPlane && reason == TakeoverReason::Restarted;
         let held = OwnerState {
+            next_handover_at: if awaits_first_probe {
+                now + HANDOVER_RETRY_DELAY
+            } else {
+                Time::START
+            },
+            last_stall_at: follows_stall.then_some(now),
             provisional,
             awaits_record_until,
             ..OwnerState::new(epoch, now, reason, free_vips)
@@ -105,7 +122,8 @@ impl HelloElection {
         let needs_address_check = std::mem::take(&mut self.flags.needs_address_check);
         self.address_probes.retain_installed(&self.index.owned);
         let Self { groups, desired, address_probes, installed, hello_queue, .. } = self;
-        // First, so that an address that has moved to another group is probed for that.
+        // Drop outdated probes first, so that an address that has moved to another group is probed for its
+        // new group.
         address_probes.retain(|vip, group_id| {
             let held = groups.get(&group_id).and_then(GroupState::held);
             held.is_some_and(|held| !held.free_vips.contains(&vip))
@@ -168,6 +186,7 @@ impl HelloElection {
 
     /// Ends the ownership of a group; "released" is sent when its addresses are off the interface (E31).
     pub(super) fn release(&mut self, now: Time, group_id: GroupId, reason: ReleaseReason) {
+        self.note_loss(now, group_id, &reason);
         let Some(state) = self.groups.get_mut(&group_id) else { return };
         let Some(epoch) = state.end_ownership() else { return };
         if reason.notifies_members() {
@@ -210,7 +229,8 @@ impl HelloElection {
             {
                 state.our_role = OurRole::NotOwner;
                 hello_queue.queue_release(group_id, epoch);
-                // It may have yielded to the last record of a holder that is gone, and then nothing else would happen.
+                // This node may have released the group because of the last record of a holder that is gone.
+                // Then no other event would make it consider the group again.
                 flags.needs_evaluation = true;
             }
         }
@@ -243,6 +263,7 @@ impl OwnerState {
             last_release_epoch: Epoch::default(),
             handover: None,
             next_handover_at: Time::START,
+            last_stall_at: None,
             repeats_offers_until: Time::START,
             next_defense_at: Time::START,
             contested_at: None,

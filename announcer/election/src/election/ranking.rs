@@ -103,6 +103,16 @@ impl<'a> Ranking<'a> {
         })
     }
 
+    /// Returns whether another node could serve the group.
+    pub(super) fn has_serving_candidate(self) -> bool {
+        let role = self.group.role;
+        // A lost access does not count if this node shares that fault.
+        let is_shared = self.desired.health.access(role) == Access::Lost;
+        self.candidates().any(|(_, key)| {
+            role.can_serve(if is_shared { key.health } else { key.health_with_access })
+        })
+    }
+
     /// Returns the candidates before `key`, without the `owner`.
     fn members_ahead(
         self,

@@ -6,7 +6,9 @@ use crate::election::handover::install_timeout;
 use crate::election::provisional::CONFIRMATION_TIME;
 use crate::election::timers::Timer;
 use crate::election::{ElectionEvent, HelloElection, ReleaseReason};
-use crate::model::hello::{Epoch, GroupId, Hello, HelloKind, ReportedState, SenderId, Statement};
+use crate::model::hello::{
+    CandidateGroups, Epoch, GroupId, Hello, HelloKind, ReportedState, SenderId, Statement,
+};
 use crate::model::interface_input::{DesiredState, InterfaceState};
 use crate::model::vip_groups::TakeoverReason;
 use std::net::IpAddr;
@@ -90,8 +92,8 @@ impl HelloElection {
                 [Some(theirs), Some(ours)] => theirs != ours && !self.shares_peer_vip(&hello),
                 _ => hello.sender == self.options.sender,
             };
-        // E44
-        if is_of_other_group {
+        // E9, E44
+        if is_of_other_group || self.has_a_name_of_ours_in_another_cluster(&hello, mac) {
             self.on_other_frame(now, mac);
             return;
         }
@@ -103,7 +105,9 @@ impl HelloElection {
         if hello.sender.node == self.options.sender.node {
             return;
         }
-        let may_be_guest = self.may_be_guest(mac) && !self.is_of_this_cluster(&hello);
+        let may_be_guest = self.may_be_guest(mac)
+            && !self.is_of_this_cluster(hello.candidate_groups)
+            && !self.shares_peer_vip(&hello);
         if !may_be_guest {
             self.on_frame(now, mac);
         }
@@ -111,7 +115,8 @@ impl HelloElection {
         let (hello, id) = (&hello, hello.sender.id());
         let was_replaced_alive = self.was_replaced_alive(id, hello);
         if self.was_replaced_without_process(id, hello) {
-            // Its kernel may have answered meanwhile, and no process was there to say "released".
+            // The sender's kernel may have gone on answering for addresses that this node has taken over, and
+            // no process ran there to send "released".
             self.announce_again(now, false);
         }
         let effect = self.members.apply_hello(now, id, hello, mac, self.our_id);
@@ -185,6 +190,18 @@ impl HelloElection {
         });
     }
 
+    /// Names such as `node1` repeat among the clusters of a segment, and members are known by their names.
+    fn has_a_name_of_ours_in_another_cluster(&self, hello: &Hello, mac: MacAddress) -> bool {
+        if self.is_of_this_cluster(hello.candidate_groups) || self.shares_peer_vip(hello) {
+            return false;
+        }
+        let known = self.members.get(hello.sender.id());
+        hello.sender == self.options.sender
+            || known.is_some_and(|member| {
+                !member.macs.contains(&mac) && self.is_of_this_cluster(member.candidate_groups)
+            })
+    }
+
     fn on_name_conflict(&mut self, now: Time, hello: &Hello, mac: MacAddress) {
         if hello.process_start == self.options.process_start || self.interface.is_own_mac(mac) {
             return;
@@ -221,6 +238,7 @@ impl HelloElection {
         match statement.state {
             ReportedState::Acquiring | ReportedState::Owned | ReportedState::HandingOver(_) => {
                 self.observe_owner(now, id, hello, statement);
+                self.note_successor(statement.group, true);
                 self.on_claim(now, id, hello, mac, statement);
             }
             ReportedState::Released => {
@@ -285,14 +303,13 @@ impl HelloElection {
                 self.release(now, statement.group, ReleaseReason::HandedOver(hello.sender.clone()))
             }
             None => {
-                self.give_vips_if_epoch_skipped(statement.group, statement.epoch);
                 self.release(now, statement.group, ReleaseReason::HigherEpoch(hello.sender.clone()))
             }
         }
     }
 
     /// Releases a group whose owner another member hears and this node does not, if that owner has the higher epoch and
-    /// this node is not just handing the group over (E22).
+    /// this node is not just handing the group over (E21).
     fn on_reported_owner(&mut self, now: Time, hello: &Hello, statement: &Statement) {
         let Some(state) = self.groups.get_mut(&statement.group) else { return };
         let has_higher_epoch = state
@@ -300,12 +317,11 @@ impl HelloElection {
             .is_some_and(|held| held.epoch < statement.epoch && held.handover.is_none());
         if has_higher_epoch {
             state.unowned_since = Some((now + REMOTE_OWNER_HOLD, TakeoverReason::Unowned));
-            self.give_vips_if_epoch_skipped(statement.group, statement.epoch);
             self.release(now, statement.group, ReleaseReason::HigherEpoch(hello.sender.clone()));
         }
     }
 
-    /// Answers a claim with a lower epoch than that of a live owner (E22).
+    /// Answers a claim with a lower epoch than that of a live owner (E21).
     fn answer_lower_claim(
         &mut self,
         now: Time,
@@ -339,15 +355,12 @@ impl HelloElection {
             && !self.node_macs.is_node(mac)
     }
 
-    /// Returns whether the sender competes with this process. Guests may run kube-vip for a cluster of their own.
-    fn is_of_this_cluster(&self, hello: &Hello) -> bool {
-        let (theirs, ours) = (hello.candidate_groups, self.desired.candidate_groups);
+    /// Returns whether a process with these groups competes with this process. Guests may run kube-vip for a cluster of their own.
+    pub(super) fn is_of_this_cluster(&self, theirs: CandidateGroups) -> bool {
+        let ours = self.desired.candidate_groups;
         let is_shared =
             |role| ours.for_role(role).is_some_and(|id| theirs.for_role(role) == Some(id));
-        theirs == ours
-            || is_shared(Role::Services)
-            || is_shared(Role::ControlPlane)
-            || self.shares_peer_vip(hello)
+        theirs == ours || is_shared(Role::Services) || is_shared(Role::ControlPlane)
     }
 
     /// Handles a frame of which only the sender matters.
@@ -394,7 +407,8 @@ impl HelloElection {
             }
         }
         if is_kernel_answer && self.kernel_probes.len() == 1 {
-            // Nothing is taken over, so no witness is needed.
+            // The kernel of the only probed member answers, so nothing is taken over. This node then needs no
+            // witness, that is, no answer of another host to prove that its own link works.
             self.witnesses.stop_probing();
             self.on_frame(now, mac);
         }
@@ -410,11 +424,12 @@ impl HelloElection {
             if matches!(responder, Responder::UnknownHost(_)) {
                 self.node_macs.queue_identification(now, mac, &self.interface);
             }
-            // It may be a member that was not heard yet, and that has not heard this node.
+            // The host that has answered may be a member that was not heard yet, and that has not heard this
+            // node.
             self.hello_queue.queue_answer(mac, None);
         }
         let Ok(vip) = Vip::new(ip) else { return };
-        // The former owner, during a handover.
+        // During a handover the former owner still has the address, which is no conflict.
         if !is_member && self.interface.leased.contains(&(vip, mac)) {
             return;
         }

@@ -14,7 +14,7 @@
 use crate::election::group_index::GroupsByVip;
 use crate::election::timers::Timer;
 use crate::election::{HelloElection, ReleaseReason};
-use crate::model::hello::{Epoch, GroupId, GroupName};
+use crate::model::hello::{GroupId, GroupName};
 use crate::model::vip_groups::{TakeoverReason, VipGroup, VipGroups};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -40,7 +40,7 @@ pub(super) struct Regrouping {
     /// having them.
     elsewhere: BTreeMap<Vip, (NodeName, Time)>,
     /// Addresses that this node has given away without an offer.
-    given: BTreeSet<Vip>,
+    pub(super) given: BTreeSet<Vip>,
 }
 
 /// An owned group that addresses have left.
@@ -107,6 +107,7 @@ impl HelloElection {
         let is_wanted = |vip: &Vip| index.groups_of(*vip).next().is_some();
         regrouping.elsewhere.retain(|vip, (_, until)| now < *until && is_wanted(vip));
         regrouping.given.retain(is_wanted);
+        self.ownership.without_successor.retain(is_wanted);
 
         let mut new_groups = BTreeSet::new();
         let mut left_groups = BTreeSet::new();
@@ -230,17 +231,6 @@ impl HelloElection {
         if self.regrouping.old_groups.values().any(|old| old.leaving.contains(&vip)) {
             self.regrouping.requested.insert(group_id);
             self.flags.needs_evaluation = true;
-        }
-    }
-
-    /// Handles the loss of an owned group to a claim in `epoch`. One that has skipped an epoch may
-    /// be from a node that has seen other edits, and does not know of all addresses in the group.
-    pub(super) fn give_vips_if_epoch_skipped(&mut self, group_id: GroupId, epoch: Epoch) {
-        let is_for_services =
-            self.desired.groups.get(&group_id).is_some_and(|group| group.role == Role::Services);
-        let Some(held) = self.groups.get(&group_id).and_then(|state| state.held()) else { return };
-        if is_for_services && held.provisional.is_none() && epoch > held.epoch.next() {
-            self.regrouping.given.extend(&held.free_vips);
         }
     }
 

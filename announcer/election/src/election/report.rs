@@ -176,7 +176,7 @@ impl HelloElection {
         ElectionReport {
             settled: self.is_settled(now),
             health: NodeHealthByRole { control_plane, ..self.desired.health },
-            interval: self.current_interval(now),
+            interval: self.current_interval(),
             bond_failover_time: self.interface.lower.bond_failover_time,
             unfenced: self.installed.unfenced,
             members: members.collect(),

@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::Vip;
-use types::kubernetes::{NodeHealth, Role};
+use types::kubernetes::Role;
 use types::state_machine::Time;
 
 /// Longest wait of a new process for the API server, before it takes back what it knows of.
@@ -39,7 +39,7 @@ pub(super) struct Restart {
     waits_until: Option<Time>,
     /// Number of hellos that have announced that this process restarts.
     hellos_sent: u8,
-    /// From then on the ARP frames of this process no longer count against a cap.
+    /// The time from which the ARP frames of this process no longer count against the cap on the ARP rate.
     budget_free_at: Option<Time>,
 }
 
@@ -78,6 +78,12 @@ impl HelloElection {
     /// a node of version 0.1.0 on the segment all of them do: that takes over after 1.5 s even if the kernel answers.
     pub(super) fn stays_installed(&self, now: Time, group_id: GroupId) -> bool {
         let Some(group) = self.desired.groups.get(&group_id) else { return false };
+        let ranking = self.ranking(now, group_id, group);
+        // That the whole node shuts down is only a guess, so give the group up for that reason only if
+        // another node can serve it.
+        if self.desired.is_node_stopping && ranking.has_serving_candidate() {
+            return false;
+        }
         let can_stay = if group.routed {
             self.desired.kept_groups.contains(&group_id)
         } else {
@@ -93,18 +99,20 @@ impl HelloElection {
             && can_stay
             && !ends_with_process
             && self.is_settled(now)
-            && self
-                .ranking(now, group_id, group)
-                .our_key()
-                .is_some_and(|rank_key| rank_key.health.is_healthy())
+            && ranking.our_key().is_some_and(|rank_key| rank_key.health.is_healthy())
             && self.members.all().all(|member| member.answer_time.is_some())
     }
 
-    /// Returns the groups of restarting members for which this node is next in rank. It checks
+    /// Returns the groups of members without a process for which this node is next in rank. It checks
     /// whether they are still served (E34).
     pub(super) fn restarting_owners_to_check(&self, now: Time) -> OwnersByGroup {
         let mut owners = OwnersByGroup::new();
-        for member in self.members.all().filter(|member| member.is_restarting(now)) {
+        for member in self.members.all().filter(|member| member.yields_to_new_owner(now)) {
+            // A member whose kernel is silent is replaced anyway, and needs no check. If a member has
+            // announced its shutdown, the check begins at once, while its pods can still be reached.
+            if !member.shutting_down && !self.is_kernel_alive(now, member) {
+                continue;
+            }
             for group_id in self.unreplaced_claims(now, member) {
                 let Some(group) = self.desired.groups.get(&group_id) else { continue };
                 if group.routed {
@@ -119,7 +127,7 @@ impl HelloElection {
         owners
     }
 
-    /// Returns whether the kernel of the restarting `owner` answers for a group that is not served
+    /// Returns whether the kernel of the silent `owner` answers for a group that is not served
     /// there any more, and that this node can serve (E34).
     pub(super) fn should_replace_restarting_owner(
         &self,
@@ -131,17 +139,17 @@ impl HelloElection {
         let is_unserved = self.desired.unserved_groups.get(&group_id) == Some(&owner.sender.node);
         // The check has found a listening port here. That says nothing about kube-proxy, and an API
         // server listens before it is ready.
-        let can_serve = match group.role {
-            Role::Services => our_key.health <= NodeHealth::EXCLUDED,
-            Role::ControlPlane => our_key.health <= NodeHealth::SLOW,
-        };
-        // The answers stand for a witness: a node that is cut off gets no handshake through either.
+        let can_serve = group.role.can_serve(our_key.health);
+        // Answers from the owner's kernel prove that this node is not cut off. If it were, the TCP handshakes
+        // of its check would fail even though the owner still serves.
         let is_heard = self.is_kernel_alive(now, owner);
-        is_unserved && owner.is_restarting(now) && can_serve && is_heard
+        is_unserved && owner.yields_to_new_owner(now) && can_serve && is_heard
     }
 
-    /// Returns until when a group that is reached by routes alone is left to a member that restarts (E62). No kernel answers for such a
-    /// group, and the next process finds nothing of it there. That takes it like one without an owner, so the others have to wait.
+    /// Returns until when a group that is reached by routes alone is left to a member that restarts (E62). No
+    /// kernel answers for a routed group, so the member's next process finds no addresses to take back. It
+    /// acquires the group as if it had no owner, and the other members have to wait so that they do not take
+    /// it first.
     pub(super) fn left_to_restarting_owner_until(
         &self,
         now: Time,
@@ -165,7 +173,8 @@ impl HelloElection {
         self.restart.budget_free_at.get_or_insert(free_at);
     }
 
-    /// Returns whether the members know that the kernel answers while this process restarts, and a cap has room for the answers.
+    /// Returns whether the members know that the kernel answers while this process restarts, and the cap on
+    /// the ARP rate has room for those answers.
     pub(super) fn is_ready_to_restart(&self, now: Time) -> bool {
         self.restart.hellos_sent >= RESTART_HELLOS
             && self.restart.budget_free_at.is_some_and(|at| at <= now)

@@ -1,5 +1,6 @@
 //! Decides which groups to take over, after every relevant input and when a wait has ended.
 
+use crate::election::connectivity::ISOLATED_AFTER;
 use crate::election::failure_detector::MAX_TIMEOUT;
 use crate::election::kernel_probe::{ANSWER_CUTOFF, KernelStatus};
 use crate::election::members::{Member, MemberClaim};
@@ -28,8 +29,6 @@ const REMOTE_HANDOVER_DELAY: Duration = Duration::from_secs(2);
 const FAILING_NODE_DELAY: Duration = Duration::from_secs(3);
 /// The same for a group that was released. It is longer than the restart of a healthy node.
 const FAILING_NODE_DELAY_AFTER_RELEASE: Duration = Duration::from_secs(15);
-/// Longest age of a sign of life of another host: idle members send a hello every second, and answer a request at once.
-const WITNESS_MAX_AGE: Duration = Duration::from_millis(1_500);
 /// Interval at which missing information is checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -193,7 +192,8 @@ impl HelloElection {
         if now < our_turn {
             return Decision::WaitUntil(our_turn);
         }
-        // Since the owner's kernel has stopped answering, which may be long after its process.
+        // Another host has to have been heard since the owner's kernel stopped answering, which may be long
+        // after the owner's process fell silent.
         let since = probe.map_or_else(|| owner.suspect_at(), |probe| probe.unanswered_since);
         let takeover = Takeover { owner_silence: now.since(owner.last_hello_at), ..reason.into() };
         self.require_witness(ranking, since, takeover)
@@ -254,7 +254,7 @@ impl HelloElection {
             Decision::WaitUntil(our_turn)
         } else {
             // A live host is needed now: what was received before may have come from the other side of a network split.
-            let recently = Time::at(now.since_start().saturating_sub(WITNESS_MAX_AGE));
+            let recently = Time::at(now.since_start().saturating_sub(ISOLATED_AFTER));
             let recently = self.connectivity.listening_since().max(recently);
             // Where hellos do not pass, a witness does not show that this node can still read the record (E48).
             let is_provisional = !self.desired.is_single_node

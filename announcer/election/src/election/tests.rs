@@ -2,6 +2,7 @@
 
 mod access;
 mod control_plane;
+mod former_owner;
 mod lost_hellos;
 mod network;
 mod peer_vips;
@@ -65,6 +66,15 @@ fn single_node_takes_over_at_once() {
     network.set_desired(0, |desired| desired.is_single_node = true);
     network.run(SECOND * 2);
     assert_eq!(network.owners(), [0]);
+}
+
+/// A fence that is installed again after a flush of the firewall is closed until the next hello.
+#[test]
+fn single_node_sends_hellos_at_the_configured_interval() {
+    let mut network = SimulatedNetwork::with_nodes(1);
+    network.set_desired(0, |desired| desired.is_single_node = true);
+    network.run(SECOND * 10);
+    assert_eq!(network.nodes[0].election.current_interval(), MS * 50);
 }
 
 #[test]

@@ -11,7 +11,7 @@ pub(super) enum Timer {
     Handover,
     /// Next check of the balance between nodes (E30).
     Rebalance,
-    /// Next probe of witnesses by an owner that may be cut off (E32, E33).
+    /// Next probe of witnesses by an owner that may be cut off (E32).
     IsolationProbe,
     /// End of the pause in which a delayed process only receives (E7).
     CatchUp,

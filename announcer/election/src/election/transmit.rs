@@ -7,7 +7,8 @@ use crate::election::members::Member;
 use crate::election::timers::Timer;
 use crate::election::{ElectionEvent, HelloElection, Output, ReleaseReason};
 use crate::model::hello::{
-    Epoch, GroupId, Hello, HelloKind, ReportedState, STATEMENTS_PER_HELLO, SenderId, Statement,
+    Epoch, GroupId, Hello, HelloKind, LossyNode, ReportedState, STATEMENTS_PER_HELLO, SenderId,
+    Statement,
 };
 use crate::model::lifetime::UNFENCED_LIFETIME;
 use crate::model::vip_groups::{RESTART_TIME, TakeoverReason};
@@ -141,7 +142,12 @@ impl HelloElection {
             forwarding: None,
             candidacies: self.candidacies(),
             knows_egress: true,
-            lossy_nodes: self.lossy_nodes(),
+            fence_yields: !self.installed.unfenced && !self.installed.must_hand_over,
+            // A node of 0.6.0 hands over for a loss only if most members name no other node here.
+            lossy_nodes: vec![LossyNode {
+                node: (&self.options.sender.node).into(),
+                is_heavy: false,
+            }],
             answer_time: Some(if self.is_restarting(now) {
                 RESTART_TIME
             } else if self.installed.unfenced {
@@ -170,32 +176,21 @@ impl HelloElection {
     }
 
     /// Returns the hello interval of a node whose loss nobody has to notice quickly; `None` for any other (E1).
-    fn idle_interval(&self, now: Time) -> Option<Duration> {
-        let is_alone = self.desired.is_single_node && !self.members.has_live(now);
-        // A fence that is installed for a new group opens with the next hello, and a shutdown waits for three.
-        let is_at_rest = self.hello_queue.changed.is_empty() && !self.desired.shutting_down;
-        if is_alone && is_at_rest && !self.owns_nothing() {
-            // These hellos only keep the fence open.
-            return Some(IDLE_HELLO_INTERVAL.min(self.options.fence_time / 3));
-        }
-        // With one hello a second it takes too long to find out whose cable loses frames (E60).
-        let idle_interval = if self.flags.has_first_rank || self.knows_of_heavy_loss() {
-            FIRST_RANK_HELLO_INTERVAL
-        } else {
-            IDLE_HELLO_INTERVAL
-        };
+    fn idle_interval(&self) -> Option<Duration> {
+        let idle_interval =
+            if self.flags.has_first_rank { FIRST_RANK_HELLO_INTERVAL } else { IDLE_HELLO_INTERVAL };
         self.owns_nothing().then_some(idle_interval)
     }
 
     /// Returns the current hello interval, for status output.
-    pub(super) fn current_interval(&self, now: Time) -> Duration {
-        self.options.interval.max(self.idle_interval(now).unwrap_or(self.raised_interval))
+    pub(super) fn current_interval(&self) -> Duration {
+        self.options.interval.max(self.idle_interval().unwrap_or(self.raised_interval))
     }
 
     /// Returns the hello interval: the configured one for an owner, longer where many members send (E1).
     fn update_hello_interval(&mut self, now: Time) -> Duration {
         let hello_interval = self.options.interval;
-        if let Some(idle_interval) = self.idle_interval(now) {
+        if let Some(idle_interval) = self.idle_interval() {
             return hello_interval.max(idle_interval);
         }
         let has_short_interval = |member: &&Member| member.interval < FIRST_RANK_HELLO_INTERVAL;
@@ -263,7 +258,7 @@ impl HelloElection {
     }
 
     /// Releases everything if this node receives members, but neither they nor the gateway receive it. It would hold the
-    /// Lease, and a member that hears no other one leaves the addresses to the holder (E33).
+    /// Lease, and a member that hears no other one leaves the addresses to the holder (E32).
     pub(super) fn check_one_way_loss(&mut self, now: Time) {
         let live = || self.members.all().filter(|member| member.is_recently_heard(now));
         let is_unheard = live().next().is_some() && live().all(|member| !member.receives_us);
@@ -279,7 +274,8 @@ impl HelloElection {
         }
         let since = *self.times.unheard_since.get_or_insert(now);
         let needs_probe = self.connectivity.witness_status(now, since) != WitnessStatus::Confirmed;
-        // As of the timeout before this one, so that hosts were asked even where hellos are seconds apart.
+        // Use the status at the previous timeout, not at `now`. So other hosts have been probed before this
+        // node counts as isolated, even where hellos are seconds apart.
         let status = self.connectivity.witness_status(self.times.last_timeout_at, since);
         if status == WitnessStatus::TimedOut {
             self.times.unheard_since = None;

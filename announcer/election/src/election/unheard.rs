@@ -34,7 +34,7 @@ impl UnheardMembers {
 }
 
 impl HelloElection {
-    /// Lets an owner send hellos to overdue members, if a round is due (E27).
+    /// Lets an owner send hellos to overdue members, if a round is due (E3).
     pub(super) fn call_unheard_members(&mut self, now: Time) {
         if self.unheard.next_round_at.is_some_and(|at| now < at) {
             return;

@@ -326,3 +326,15 @@ fn renewals_update_recorded_owners_once_per_period() {
     assert!((9..=12).contains(&published), "{published}");
     assert!(simulation.sync.recorded_owners().unwrap()[&id(VIP)].expires_at > at(13_500));
 }
+
+#[test]
+fn owner_without_etcd_only_reads_its_lease_until_etcd_is_back() {
+    let mut simulation = LeaseSimulation::new("n1", SimulatedLeases::default())
+        .with_groups(node_groups(&[DEFAULT_GROUP], &[(DEFAULT_GROUP, 3)]));
+    simulation.handle_input(Input::EtcdLost(Some(default_lease())));
+    simulation.run(at(10_500));
+    assert_eq!(simulation.writes(at(1)).len(), 0);
+    assert!(simulation.store.reads >= 10, "it has to see a new holder");
+    simulation.handle_input(Input::EtcdLost(None));
+    assert_eq!(simulation.writes(at(1)).len(), 1);
+}

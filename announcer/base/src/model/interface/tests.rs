@@ -17,6 +17,7 @@ fn installed(name: &str, ip: &str, prefix_len: u8, owner: AddressOwner) -> HostA
         prefix_len,
         owner,
         is_temporary: false,
+        is_permanent: false,
     }
 }
 
@@ -117,6 +118,7 @@ fn applied_diff_leaves_no_diff() {
         prefix_len: a.prefix_len,
         owner: AddressOwner::ThisProgram,
         is_temporary: false,
+        is_permanent: false,
     }));
     assert_eq!(diff_addresses(&wanted, &present, index_of), AddressDiff::default());
     assert_eq!(present.len(), 4);

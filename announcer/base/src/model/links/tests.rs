@@ -129,6 +129,7 @@ fn other_macs_leave_out_pods_and_leases() {
             prefix_len,
             owner: AddressOwner::OtherProgram,
             is_temporary: false,
+            is_permanent: false,
         }));
     }
     network.apply(NetworkEvent::LinksChanged(links.clone()));

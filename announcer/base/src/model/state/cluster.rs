@@ -14,7 +14,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use types::address::Vip;
 use types::kubernetes::{
-    EndpointSlice, Ingress, Node, NodeHealth, NodeName, ObjectKey, Service, ServiceKey,
+    EndpointSlice, Exclusion, Ingress, Node, NodeHealth, NodeName, ObjectKey, Service, ServiceKey,
     ServiceOptions, ServiceType, TrafficPolicy,
 };
 use types::labels::Labels;
@@ -45,6 +45,8 @@ pub enum ClusterEvent {
     EndpointSliceDeleted(ObjectKey),
     /// The initial list of EndpointSlices is complete.
     EndpointSlicesSynced,
+    /// The same, for slices that were made of Endpoints.
+    EndpointsSynced,
     /// RBAC forbids access to EndpointSlices.
     EndpointSlicesForbidden,
     /// A Node was added or changed.
@@ -130,7 +132,7 @@ pub struct Cluster {
     status_ips: BTreeMap<IpAddr, u32>,
     written_hosts: BTreeMap<ServiceKey, Epoch>,
     endpoint_slices: EndpointSliceIndex,
-    endpoints_forbidden: bool,
+    endpoint_source: EndpointSource,
     nodes: BTreeMap<NodeName, Node>,
     nodes_synced: bool,
     /// [`ClusterEvent::NodeLabelsOmitted`].
@@ -142,6 +144,8 @@ pub struct Cluster {
     heard_nodes: HeardNodes,
     /// Those, and Nodes whose hellos have arrived earlier. A node whose process restarts is silent, and goes on serving.
     once_heard_nodes: HeardNodes,
+    /// Those of them that have been silent for longer than a restart takes.
+    pub departed_nodes: BTreeSet<NodeName>,
     suspect_nodes: BTreeSet<NodeName>,
     /// [`ClusterEvent::UndoneServicesChanged`].
     pub undone_services: BTreeSet<ServiceKey>,
@@ -172,6 +176,14 @@ enum InitialList {
     Pools,
 }
 
+/// The kind of object that the role lets this process read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum EndpointSource {
+    Slices,
+    Endpoints,
+    Forbidden,
+}
+
 impl Default for Cluster {
     fn default() -> Self {
         Self {
@@ -181,7 +193,7 @@ impl Default for Cluster {
             status_ips: BTreeMap::new(),
             written_hosts: BTreeMap::new(),
             endpoint_slices: EndpointSliceIndex::default(),
-            endpoints_forbidden: false,
+            endpoint_source: EndpointSource::Slices,
             nodes: BTreeMap::new(),
             nodes_synced: false,
             omits_node_labels: false,
@@ -189,6 +201,7 @@ impl Default for Cluster {
             awaits_subnets: false,
             heard_nodes: HeardNodes::new(),
             once_heard_nodes: HeardNodes::new(),
+            departed_nodes: BTreeSet::new(),
             suspect_nodes: BTreeSet::new(),
             undone_services: BTreeSet::new(),
             has_node_without_egress: false,
@@ -258,13 +271,18 @@ impl Cluster {
                 affected
             }
             ClusterEvent::EndpointSlicesSynced => {
-                self.endpoints_forbidden = false;
+                self.endpoint_source = EndpointSource::Slices;
+                self.mark_list_synced(InitialList::EndpointSlices)
+            }
+            ClusterEvent::EndpointsSynced => {
+                self.endpoint_source = EndpointSource::Endpoints;
                 self.mark_list_synced(InitialList::EndpointSlices)
             }
             // Keep what is known: an API server that starts also rejects requests for a moment.
             ClusterEvent::EndpointSlicesForbidden => {
-                self.endpoints_forbidden |=
-                    self.pending_lists.contains(&InitialList::EndpointSlices);
+                if self.pending_lists.contains(&InitialList::EndpointSlices) {
+                    self.endpoint_source = EndpointSource::Forbidden;
+                }
                 self.mark_list_synced(InitialList::EndpointSlices)
             }
             ClusterEvent::NodeUpdated(node) => self.update_node(&node),
@@ -292,6 +310,7 @@ impl Cluster {
                             name,
                             health: NodeHealth::HEALTHY,
                             service_labels: BTreeMap::new(),
+                            exclusion: None,
                             labels: Labels::default(),
                             addresses,
                         },
@@ -378,6 +397,8 @@ impl Cluster {
 
     fn update_heard_nodes(&mut self, nodes: HeardNodes) -> Affected {
         self.once_heard_nodes.retain(|name, _| self.nodes.contains_key(name));
+        self.departed_nodes
+            .retain(|name| self.nodes.contains_key(name) && !nodes.contains_key(name));
         for (name, interfaces) in &nodes {
             self.once_heard_nodes
                 .entry(name.clone())
@@ -399,7 +420,8 @@ impl Cluster {
                 .flat_map(|entry| Vip::new(entry.ip))
                 .any(|vip| pools.of(vip).is_some())
         };
-        // Whether the name on a Service is replaced or removed depends on whether that node is heard.
+        // Whether the `vipHost` annotation of a Service is replaced or removed depends on whether the node
+        // that it names is heard.
         let names_changed_node = |service: &Service| {
             let named = service.options.vip_host.clone().map(NodeName);
             named.is_some_and(|node| self.heard_nodes.get(&node) != nodes.get(&node))
@@ -454,7 +476,8 @@ impl Cluster {
                 changed.push(entry.ip);
             }
         }
-        // Other Services are planned with the addresses of Nodes that are no VIPs.
+        // A Node's address counts as its own only while it is not a VIP. If that changes, the plan of any
+        // Service may change.
         let is_of_node = |ip| self.nodes.values().any(|node| node.addresses.contains(ip));
         if self.is_listed() && changed.iter().any(is_of_node) {
             return Affected::Everything;
@@ -506,7 +529,8 @@ impl Cluster {
             let slice = slice.filter(|slice| slice.service == service.key);
             let follows_endpoints = service.wants_dsr(self.dsr_by_default)
                 || service.wants_egress()
-                || !self.suspect_nodes.is_empty();
+                || !self.suspect_nodes.is_empty()
+                || self.endpoint_source == EndpointSource::Endpoints;
             follows_endpoints
                 && self.endpoint_slices(&service.key).find(|known| known.key == *key) != slice
                 || self.endpoint_slices.changes_announcers(service, key, slice)
@@ -630,10 +654,29 @@ impl Cluster {
         &self.suspect_nodes
     }
 
-    /// Returns `true` if EndpointSlices cannot be read. Endpoints are then ignored, everything else works as usual.
+    /// Returns `true` if neither EndpointSlices nor Endpoints can be read.
     #[must_use]
     pub const fn endpoints_forbidden(&self) -> bool {
-        self.endpoints_forbidden
+        matches!(self.endpoint_source, EndpointSource::Forbidden)
+    }
+
+    /// Returns whether `service` depends on where its pods are, while the role hides that.
+    pub fn lacks_right_for(&self, service: &Service) -> bool {
+        self.endpoints_forbidden()
+            && (service.traffic_policy == TrafficPolicy::Local || service.wants_egress())
+    }
+
+    /// Returns whether `service` is announced without regard to its endpoints, because the role hides them.
+    pub fn ignores_endpoints(&self, service: &Service) -> bool {
+        match self.endpoint_source {
+            EndpointSource::Slices => false,
+            // A Service without a selector may have slices and no Endpoints object. With this policy any node serves it.
+            EndpointSource::Endpoints => {
+                service.traffic_policy == TrafficPolicy::Cluster
+                    && self.endpoint_slices(&service.key).next().is_none()
+            }
+            EndpointSource::Forbidden => true,
+        }
     }
 
     /// Returns the Node `name`.
@@ -659,6 +702,27 @@ impl Cluster {
         let known = self.nodes.values();
         let unhealthy = known.filter(|node| node.name != *name && !node.health.is_healthy());
         unhealthy.map(|node| (node.name.clone(), node.health)).collect()
+    }
+
+    /// Returns the Nodes that are as healthy as `name`, and take its addresses all the same: all of them have the exclude label, and
+    /// only `name` is cordoned.
+    #[must_use]
+    pub fn drain_targets(&self, name: &NodeName) -> BTreeSet<NodeName> {
+        if !self.has_label_and_cordon(name) {
+            return BTreeSet::new();
+        }
+        let labelled = self.nodes().filter(|node| node.exclusion == Some(Exclusion::Label));
+        labelled.map(|node| node.name.clone()).collect()
+    }
+
+    fn has_label_and_cordon(&self, name: &NodeName) -> bool {
+        self.node(name).and_then(|node| node.exclusion) == Some(Exclusion::LabelAndCordon)
+    }
+
+    /// Returns whether the process on `name` has to know all Nodes, also in a large cluster.
+    #[must_use]
+    pub fn needs_all_nodes(&self, name: &NodeName) -> bool {
+        self.needs_node_labels() || self.is_unknown_node(name) || self.has_label_and_cordon(name)
     }
 
     /// Returns `true` if `name` is known to be the only Node of the cluster.
@@ -716,7 +780,8 @@ impl Cluster {
             InitialList::Nodes => "Nodes",
             InitialList::Pools => "address pools",
         });
-        // The other lists decide whether these are read at all.
+        // The subnets count as pending only once the other lists are complete, because those decide whether
+        // subnets are read at all.
         let awaits_subnets = self.awaits_subnets && self.is_listed();
         lists.chain(awaits_subnets.then_some("subnets of nodes"))
     }

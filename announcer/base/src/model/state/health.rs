@@ -1,7 +1,7 @@
 //! Results of the checks of what this node needs to serve VIPs.
 
 use crate::model::affected::Affected;
-use crate::model::proxy_readiness::ProxyStart;
+use crate::model::proxy_readiness::{ProxyHealth, ProxyStart};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
@@ -22,14 +22,14 @@ pub enum Need {
     Api,
     /// The link that connects this node to its cluster.
     ClusterLink,
-    /// A link to each segment that loses few frames.
-    LinkQuality,
     /// kube-proxy on this host.
     KubeProxy,
     /// A BGP session with any peer of the settings.
     BgpSession,
     /// A BGP session for each pool that only peers of the ConfigMap get.
     PoolSessions,
+    /// The sessions with all BGP peers, for a limited time after the start.
+    FirstSessions,
 }
 
 impl Need {
@@ -43,10 +43,10 @@ impl Need {
             Self::Ports => "control_plane_health_check_ports",
             Self::Api => "the Kubernetes API",
             Self::ClusterLink => "the link to the cluster",
-            Self::LinkQuality => "the link quality",
             Self::KubeProxy => "kube-proxy",
             Self::BgpSession => "the BGP sessions",
             Self::PoolSessions => "the BGP sessions of pools",
+            Self::FirstSessions => "the BGP sessions after the start",
         }
     }
 }
@@ -59,7 +59,7 @@ pub enum HealthEvent {
     /// Result of the health check URL for the control plane; replaces that health.
     ControlPlaneHealthChecked(bool),
     /// Health of kube-proxy; sent only if there is one.
-    KubeProxyHealthChanged(bool),
+    KubeProxyHealthChanged(ProxyHealth),
     /// Whether this process waits for kube-proxy.
     ProxyStartChanged(ProxyStart),
     /// kube-proxy may lack the rule for a new pod on this node, at this address of its Service.
@@ -87,10 +87,11 @@ pub enum KubeProxyHealth {
 /// The latest results.
 #[derive(Debug, Clone, Default)]
 pub struct HostHealth {
-    pub(crate) server: ServerHealth,
+    /// The API server on this host, by its own probes.
+    pub server: ServerHealth,
     pub(crate) health_check: Option<bool>,
     /// Health of kube-proxy.
-    pub kube_proxy: KubeProxyHealth,
+    pub kube_proxy: ProxyHealth,
     /// Whether this process waits for it.
     pub proxy_start: ProxyStart,
     /// Those of [`HealthEvent::EndpointAwaited`].
@@ -109,10 +110,7 @@ impl HostHealth {
             HealthEvent::ControlPlaneHealthChecked(is_healthy) => {
                 self.health_check = Some(is_healthy)
             }
-            HealthEvent::KubeProxyHealthChanged(true) => self.kube_proxy = KubeProxyHealth::Healthy,
-            HealthEvent::KubeProxyHealthChanged(false) => {
-                self.kube_proxy = KubeProxyHealth::Failing
-            }
+            HealthEvent::KubeProxyHealthChanged(health) => self.kube_proxy = health,
             HealthEvent::ProxyStartChanged(start) => {
                 return Affected::by_replacing(&mut self.proxy_start, start, |_, _| {
                     Affected::Everything

@@ -343,3 +343,43 @@ fn peer_takes_address_of_an_expired_record_although_no_new_one_can_be_written() 
     network.run(MS * 710);
     assert!(has_vip(&network, 0));
 }
+
+/// Returns three nodes and the owner, after the API server of whichever node had the address has stalled ten times.
+fn network_after_stalls_in_turn() -> (SimulatedNetwork, usize) {
+    let mut network = SimulatedNetwork::with_role(3, Role::ControlPlane, true);
+    network.run(SECOND * 2);
+    let mut moves = 0;
+    for _ in 0..10 {
+        let stalling = network.owner();
+        set_health(&mut network, stalling, NodeHealth::UNRESPONSIVE);
+        network.run(SECOND * 3);
+        set_health(&mut network, stalling, NodeHealth::HEALTHY);
+        network.run(SECOND * 3);
+        moves += usize::from(network.owner() != stalling);
+    }
+    assert_eq!(moves, 1);
+    let owner = network.owner();
+    (network, owner)
+}
+
+#[test]
+fn api_servers_that_stall_in_turn_move_the_address_once_until_they_are_calm() {
+    let (mut network, owner) = network_after_stalls_in_turn();
+    network.run(SECOND * 30);
+    set_health(&mut network, owner, NodeHealth::UNRESPONSIVE);
+    network.run(MS * 300);
+    assert_ne!(network.owner(), owner);
+}
+
+#[test]
+fn refused_connection_or_lost_cable_moves_the_address_at_once_after_stalls() {
+    let (mut network, owner) = network_after_stalls_in_turn();
+    set_health(&mut network, owner, NodeHealth::DOWN);
+    network.run(MS * 300);
+    assert_ne!(network.owner(), owner);
+
+    let (mut network, owner) = network_after_stalls_in_turn();
+    network.nodes[owner].is_plugged = false;
+    network.run(MS * 300);
+    assert!(network.owners().iter().any(|node| *node != owner));
+}

@@ -56,6 +56,7 @@ fn forged_hello(
         answer_time: None,
         candidacies: Vec::new(),
         knows_egress: false,
+        fence_yields: false,
         lossy_nodes: Vec::new(),
     }
 }
@@ -98,7 +99,9 @@ fn unicast_hellos_keep_the_owner_without_multicast() {
     let (mut network, owner) = three_nodes_with_owner();
     network.multicast = false;
     for _ in 0..40_000 {
-        assert!(network.nodes.iter().all(|node| !node.election.heard_members().has_lossy_link));
+        assert!(
+            network.nodes.iter().all(|node| node.election.heard_members().lossy_nodes.is_empty())
+        );
         network.run(MS);
         assert_eq!(network.owners(), [owner], "at {:?}", network.now);
     }
@@ -282,4 +285,35 @@ fn two_owners_find_each_other_by_an_announcement() {
         |output| matches!(output, Output::SendHello { hello, to: Some(to) } if *to == mac && hello.owned_count == 1),
     );
     assert!(said, "{outputs:?}");
+}
+
+#[test]
+fn own_hello_that_comes_back_is_no_duplicate_name() {
+    let (mut network, owner) = three_nodes_with_owner();
+    let mut hello = forged_hello(&mut network, owner, owner, 1, ReportedState::NotOwned);
+    hello.candidate_groups.services = Some(default_group_id());
+    let of_other_host = Hello { process_start: BootId(99), ..hello.clone() };
+    for (hello, is_kept) in [(hello, true), (of_other_host, false)] {
+        let input = Input::HelloReceived { hello, mac: GATEWAY };
+        network.nodes[owner].election.handle_input(network.now, input);
+        network.run(SECOND);
+        assert_eq!(network.owners().contains(&owner), is_kept);
+    }
+}
+
+#[test]
+fn node_of_another_cluster_with_the_name_of_the_owner_moves_nothing() {
+    let (mut network, owner) = three_nodes_with_owner();
+    for _ in 0..100 {
+        for receiver in 0..3 {
+            let mut hello = forged_hello(&mut network, owner, receiver, 1, ReportedState::NotOwned);
+            hello.process_start = BootId(99);
+            hello.candidate_groups.services = Some(crate::model::hello::GroupId(7));
+            network.nodes[receiver]
+                .election
+                .handle_input(network.now, Input::HelloReceived { hello, mac: GATEWAY });
+        }
+        network.run(MS * 30);
+        assert_eq!(network.owners(), [owner]);
+    }
 }

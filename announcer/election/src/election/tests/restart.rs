@@ -215,16 +215,16 @@ fn process_without_the_services_takes_the_control_plane_back_before_the_fence_cl
 }
 
 #[test]
-fn only_node_sends_one_hello_a_second_until_it_hears_a_member() {
-    let mut network = SimulatedNetwork::with_nodes(2);
-    network.nodes[1].is_plugged = false;
-    network.nodes[0].election.set_fence_time(MS * 3_500);
-    network.set_desired(0, |desired| desired.is_single_node = true);
-    network.run(SECOND * 5);
-    assert_eq!(network.nodes[0].election.report(network.now).interval, SECOND);
-    network.nodes[1].is_plugged = true;
-    network.restart(1);
-    network.run(SECOND);
-    assert_eq!(network.nodes[0].election.report(network.now).interval, MS * 50);
-    assert_eq!(network.owner(), 0);
+fn node_that_shuts_down_hands_over_only_to_one_that_can_serve() {
+    for (health, does_move) in [(NodeHealth::EXCLUDED, true), (NodeHealth::FAILING, false)] {
+        let (mut network, owner) = three_nodes_with_owner();
+        for other in (0..3).filter(|node| *node != owner) {
+            network.set_desired(other, |desired| desired.health.services = health);
+        }
+        network.run(SECOND * 2);
+        network.set_desired(owner, |desired| desired.is_node_stopping = true);
+        network.set_desired(owner, |desired| desired.shutting_down = true);
+        network.run(MS * 200);
+        assert_eq!(network.owner() != owner, does_move);
+    }
 }

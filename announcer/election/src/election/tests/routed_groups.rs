@@ -120,6 +120,9 @@ fn remote_nodes_count_as_healthier_while_their_leases_last() {
     });
     network.run(SECOND);
     assert_eq!(healthier_nodes(&network), BTreeMap::new(), "it stands no better");
+    network.set_desired(0, |desired| desired.drain_targets = [remote_node.clone()].into());
+    network.run(SECOND / 10);
+    assert_eq!(healthier_nodes(&network), BTreeMap::new(), "it may have no session");
     network.set_desired(0, |desired| desired.unhealthy_nodes = BTreeMap::new());
     network.run(SECOND * 4);
     assert_eq!(healthier_nodes(&network), BTreeMap::new(), "nobody knows that it lives");
@@ -191,4 +194,19 @@ fn group_moves_before_routers_drop_the_route_of_an_owner_that_does_not_return() 
     assert_eq!(network.owners(), [0; 0]);
     network.run(SECOND * 2);
     assert_ne!(network.owner(), owner);
+}
+
+#[test]
+fn drained_node_leaves_its_routes_to_an_equal_one_that_can_serve() {
+    let (mut network, _) = super::three_nodes_with_owner();
+    for (node, health) in
+        [NodeHealth::EXCLUDED, NodeHealth::EXCLUDED, NodeHealth::FAILING].into_iter().enumerate()
+    {
+        network.set_desired(node, |desired| desired.health.services = health);
+    }
+    let [n1, n2] = ["n1", "n2"].map(|name| NodeName(name.to_owned()));
+    network.set_desired(0, |desired| desired.drain_targets = [n1.clone(), n2.clone()].into());
+    network.run(SECOND * 2);
+    assert_eq!(network.nodes[0].election.ownership().healthier_nodes[&Role::Services], [n1].into());
+    assert_eq!(network.owner(), 1);
 }

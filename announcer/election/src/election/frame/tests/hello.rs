@@ -64,6 +64,7 @@ fn hello() -> Hello {
         answer_time: None,
         candidacies: Vec::new(),
         knows_egress: false,
+        fence_yields: false,
         lossy_nodes: Vec::new(),
     }
 }
@@ -341,6 +342,7 @@ fn any_hello() -> impl Strategy<Value = Hello> {
                 answer_time: (answers > 0).then(|| Duration::from_millis(answers.into())),
                 candidacies: Vec::new(),
                 knows_egress: false,
+                fence_yields: false,
                 lossy_nodes: vec![
                     LossyNode {
                         node: NodeHash(owned.to_be_bytes()),
