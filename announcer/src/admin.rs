@@ -19,7 +19,7 @@ use announcer_core::model::interface_input::{
 };
 use announcer_core::model::vip_groups::OwnershipByInterface;
 use announcer_core::planner::withheld::WithheldVips;
-use announcer_core::status::{ServiceReport, Status, StatusContext};
+use announcer_core::status::{ServiceReport, StatusContext, node_status};
 use anyhow::Context as _;
 use shared::cli::OutputFormat;
 use shared::clock::Clock;
@@ -33,6 +33,7 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::timeout;
+use types::node_status::Status;
 use types::state_machine::Time;
 
 /// Starts the HTTP servers with all that features have registered, and the task for SIGUSR1.
@@ -214,7 +215,7 @@ impl StatusCollector {
             kernel_features::missing().into_iter().filter_map(KernelFeature::cost_sentence),
         );
         let context = StatusContext { installed_vips: installed.collect(), services, notes };
-        let mut status = Status::new(&self.sender, self.clock.now(), &reports, context);
+        let mut status = node_status(&self.sender, self.clock.now(), &reports, context);
         self.status_parts.iter().for_each(|part| part(&mut status));
         status
     }

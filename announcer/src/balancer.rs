@@ -90,8 +90,10 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
     daemon
         .spawn("balancer health", report_refusing(published_rx.clone(), context.refusing.clone()));
     daemon.add_status_part(move |status| {
-        status.load_balancers =
-            published_rx.borrow().iter().map(PublishedBalancer::status).collect()
+        published_rx
+            .borrow()
+            .iter()
+            .for_each(|balancer: &PublishedBalancer| balancer.add_to(status));
     });
     let (instance, clock, stop_rx) =
         (context.config.hello.sender.instance.clone(), context.clock, daemon.stop_signal(TASK));

@@ -13,7 +13,6 @@ use crate::bfd::socket::{ReceivedPacket, RxSockets, TxSocket};
 use crate::timer::OneShotTimer;
 use announcer_core::bfd::packet::{BfdPacket, Discriminator, MULTIHOP_PORT, SINGLE_HOP_PORT, TTL};
 use announcer_core::bfd::session::{BfdFsm, BfdInput, BfdOutput, PathState};
-use announcer_core::model::bgp_peer::{Bfd, PeerDistance};
 use anyhow::Context;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
@@ -26,6 +25,7 @@ use std::net::{SocketAddr, SocketAddrV6};
 use std::num::NonZeroU32;
 use std::time::Duration;
 use tokio::sync::watch;
+use types::bgp::peer_options::{Bfd, PeerDistance};
 use types::state_machine::{StateMachine, Time};
 
 /// Handle of the BFD thread. The thread ends when all clones and all path watches are dropped.

@@ -12,12 +12,14 @@
 
 pub mod connection;
 pub mod events;
+mod first_sessions;
 pub mod listener;
 pub mod metrics;
 mod other_speaker;
 mod passwords;
 pub mod peer;
 mod peer_bfd;
+mod session_request;
 mod session_results;
 pub mod socket;
 pub mod socket_options;
@@ -38,7 +40,7 @@ use crate::kept_routes::KeptRoutes;
 use announcer_core::bgp::fsm::{DesiredRoutes, PreviousSpeaker, ShutdownReason, ShutdownRequest};
 use announcer_core::bgp::routes::{Routes, covering_prefixes, with_peer_defaults};
 use announcer_core::model::arp_budget::ArpBudget;
-use announcer_core::model::bgp_peer::{BGP_PORT, PeerConfig, PeerName};
+use announcer_core::model::bgp_peer::{PeerConfig, PeerName};
 use announcer_core::model::config::PeerSource;
 use announcer_core::planner::Plan;
 use ipnet::IpNet;
@@ -54,6 +56,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
+use types::bgp::peer_options::BGP_PORT;
 use types::kubernetes::NodeName;
 use types::log_once::LogOnce;
 
@@ -108,14 +111,21 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let (events_tx, events_rx) = mpsc::channel(PEER_EVENT_QUEUE);
     let (deliveries_tx, deliveries_rx) = watch::channel(Deliveries::new());
     let failures_tx = session_results::start(context, daemon, deliveries_rx);
-    let reporter =
-        run_event_reporter(node.clone(), context.recorder.clone(), events_rx, failures_tx);
+    let refusing_tx = first_sessions::start(context, daemon);
+    let reporter = run_event_reporter(
+        node.clone(),
+        context.recorder.clone(),
+        events_rx,
+        failures_tx,
+        refusing_tx,
+    );
     daemon.spawn("BGP events", reporter);
     let advertisements_rx =
         daemon.watch_plan_part(|plan, _| Arc::new(Advertisements::of_plan(plan)));
     let inputs = SpeakerInputs {
         node: node.clone(),
         listens: config.is_some_and(|config| config.listen),
+        has_control_plane: config.is_some() && context.config.planner.control_plane.is_some(),
         restart_time: context.config.graceful_restart_time,
         kept_routes: KeptRoutes::new(context, daemon),
         advertisements_rx,
@@ -190,6 +200,7 @@ struct SpeakerInputs {
     node: NodeName,
     /// Peers may connect, too.
     listens: bool,
+    has_control_plane: bool,
     /// `None` turns graceful restart off.
     restart_time: Option<Duration>,
     kept_routes: KeptRoutes,
@@ -217,6 +228,7 @@ async fn run_speaker(
         AbortOnDrop::spawn("BGP listener", run_listener(BGP_PORT, keys_rx, incoming_tx.clone()))
     });
     let context = SpeakerContext {
+        has_control_plane: inputs.has_control_plane,
         clock,
         graceful_restart: inputs.restart_time,
         predecessor: if inputs.restart_time.is_some_and(uptime_exceeds) {
@@ -352,7 +364,12 @@ fn desired_session(config: &Arc<PeerConfig>, advertisements: &Advertisements) ->
         Cow::Owned(routes) => Arc::new(routes),
     };
     let desired_routes = DesiredRoutes { routes, complete: advertisements.is_complete };
-    DesiredSession { config: Arc::clone(config), routes: desired_routes, stop: None }
+    DesiredSession {
+        config: Arc::clone(config),
+        routes: desired_routes,
+        is_of_settings: named_routes.is_none(),
+        stop: None,
+    }
 }
 
 /// Returns the TCP MD5 keys for incoming connections. The address of an unnumbered peer is not known in advance: with a

@@ -14,7 +14,7 @@ use announcer_core::cloud::mover::{self, Mover};
 use announcer_core::cloud::notifier::{self, Notifier, NotifyState};
 use announcer_core::cloud::planning::{CloudState, OutsideCloud};
 use announcer_core::cloud::refusals::{GivenUp, Refusals};
-use announcer_core::cloud::{self, Assignments, Limits, OwnerStore, PROBLEM_NOTE_PREFIX};
+use announcer_core::cloud::{self, Assignments, Limits, OwnerStore};
 use announcer_core::model::interface_input::InterfaceInputs;
 use announcer_core::model::recorded_owners::RecordedOwners;
 use announcer_core::model::vip_groups::OwnershipByInterface;
@@ -36,6 +36,7 @@ use tokio::sync::{mpsc, watch};
 use types::address::Vip;
 use types::cloud_request::{Reply, Request, RequestId};
 use types::kubernetes::NodeName;
+use types::node_status::problem::{NodeProblem, ProblemKind};
 use types::state_machine::StateMachine;
 
 /// Limit of addresses that `kube-vip status` names in its notes.
@@ -101,7 +102,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
     let client = secrets.map(|secret| CloudClient::new(secret.clone(), metrics.requests.clone()));
     let [high, low, ..] = RandomState::new().hash_one(node).to_be_bytes();
     let mover = api.map(|api| Mover::new(api, limits, u16::from_be_bytes([high, low])));
-    let (notes_tx, notes_rx) = watch::channel(Vec::new());
+    let (notes_tx, notes_rx) = watch::channel((Vec::new(), Vec::new()));
     let driver = Driver {
         node: node.clone(),
         clock,
@@ -123,7 +124,11 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
         provider_id_rx,
         events_tx: context.events_tx.clone(),
     };
-    daemon.add_status_part(move |status| status.notes.extend(notes_rx.borrow().iter().cloned()));
+    daemon.add_status_part(move |status| {
+        let (notes, problems) = notes_rx.borrow().clone();
+        status.notes.extend(notes);
+        status.note_problems(problems);
+    });
     let stop_rx = daemon.stop_signal(TASK);
     daemon.spawn(TASK, driver.run(channels, stop_rx));
     Ok(())
@@ -143,7 +148,8 @@ struct Driver {
     running: FuturesUnordered<BoxFuture<'static, Completion>>,
     reported: CloudState,
     reported_api_problem: Option<String>,
-    notes_tx: watch::Sender<Vec<String>>,
+    /// The notes and the problems for the status.
+    notes_tx: watch::Sender<(Vec<String>, Vec<NodeProblem>)>,
     metrics: CloudMetrics,
 }
 
@@ -269,7 +275,7 @@ impl Driver {
         let mut notes = Vec::from_iter(
             api_problem.iter().map(|problem| format!("cannot use the cloud API: {problem}")),
         );
-        notes.extend(self.report_given_up(&refusals));
+        let mut problems = self.report_given_up(&refusals);
         for (vip, assignment) in &assignments {
             if self.api.is_some()
                 && assignment.is_assigned
@@ -277,17 +283,19 @@ impl Driver {
             {
                 tracing::info!(%vip, "cloud has assigned the address to this node");
             }
-            let note = match &assignment.problem {
-                _ if notes.len() >= MAX_NOTES || api_problem.is_some() => None,
-                Some(problem) => {
-                    Some(format!("{PROBLEM_NOTE_PREFIX} {vip} to this node: {problem}"))
-                }
-                None => (!assignment.is_assigned)
-                    .then(|| format!("{vip} is being assigned to this node")),
-            };
-            notes.extend(note);
+            if notes.len() + problems.len() >= MAX_NOTES || api_problem.is_some() {
+                continue;
+            }
+            if let Some(problem) = &assignment.problem {
+                problems.push(NodeProblem::new(
+                    ProblemKind::CloudAssignment,
+                    format!("cannot assign {vip} to this node: {problem}"),
+                ));
+            } else if !assignment.is_assigned {
+                notes.push(format!("{vip} is being assigned to this node"));
+            }
         }
-        send_if_changed(&self.notes_tx, notes);
+        send_if_changed(&self.notes_tx, (notes, problems));
         let unassigned = assignments.values().filter(|assignment| !assignment.is_assigned).count();
         self.metrics.unassigned.set(i64::try_from(unassigned).unwrap_or(i64::MAX));
         self.metrics.failing.set(
@@ -302,15 +310,15 @@ impl Driver {
     }
 
     /// Logs the groups that were given up since the last report. Returns the notes about `refusals`.
-    fn report_given_up(&self, refusals: &Refusals) -> Vec<String> {
+    fn report_given_up(&self, refusals: &Refusals) -> Vec<NodeProblem> {
         let mut notes = Vec::new();
         for (group, GivenUp { vip, problem, .. }) in &refusals.given_up {
             if !self.reported.refusals.given_up.contains_key(group) {
                 tracing::warn!(%vip, error = problem, "cloud refuses this node, giving the address up");
             }
-            notes.push(format!(
-                "{PROBLEM_NOTE_PREFIX} {vip} to this node, which leaves it to others: {problem}"
-            ));
+            let cause =
+                format!("cannot assign {vip} to this node, which leaves it to others: {problem}");
+            notes.push(NodeProblem::new(ProblemKind::CloudAssignment, cause));
         }
         notes.truncate(MAX_NOTES);
         notes

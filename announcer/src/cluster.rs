@@ -31,7 +31,7 @@ pub(crate) async fn connect(
         (Mode::Cluster, None) => kube_client::connect(&config.kubeconfig_search, &requests).await?,
     };
     if !config.load_balancers.is_empty() {
-        // The load balancer needs their addresses even where the client does not.
+        // The load balancer needs the addresses of the API servers even where the client does not.
         connection.servers.get_or_insert_default();
     }
     correct_node_name(&connection.client, config, list_vips()).await;
@@ -48,11 +48,13 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         context.cluster_id.clone(),
     );
     let unwatched = UnwatchedAddresses::new(client, config, context.installed.subscribe());
+    let this_node = config.node.clone();
     let nodes = NodeNeeds {
         scope: NodeScope::for_config(config),
         this_node: config.node.clone(),
         lease_owner: context.lease_owner.clone(),
-        labels_rx: daemon.watch_plan_part(|_, state| state.common.cluster.needs_node_labels()),
+        labels_rx: daemon
+            .watch_plan_part(move |_, state| state.common.cluster.needs_all_nodes(&this_node)),
     };
     for (name, watch) in cluster_watches(
         connection,

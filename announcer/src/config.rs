@@ -42,6 +42,7 @@ use announcer_core::election::fence_time::{fence_time, short_fence_time};
 use announcer_core::election::frame::HelloKey;
 use announcer_core::election::options::{
     HELLO_KEY_FILE, LEADER_ELECTION, LOSE_LEADERSHIP, LOSE_LEADERSHIP_TIMEOUT,
+    SERVICES_LEADER_ELECTION,
 };
 use announcer_core::health::options::HEALTH_CHECK_CA_FILE;
 use announcer_core::model::config::{
@@ -125,6 +126,8 @@ pub struct DaemonConfig {
     pub log_format: LogFormat,
     /// Warnings to log at start.
     pub warnings: Vec<String>,
+    /// Advice to log at start. Unlike a warning it is no finding of `doctor`, because the settings may be meant so.
+    pub notes: Vec<&'static str>,
 }
 
 /// Where the process gets its VIPs and its peers from.
@@ -459,11 +462,9 @@ fn build_config(
     let instance = if services { "svc" } else { "cp" };
     let hello = election::hello_config(options, node_name.clone(), instance);
     let config = services::config(options, node_name.clone(), interface, leases.services);
-    let ownership_mode = modes.ownership_mode(config.ownership_mode);
-    let both_on_one_lease = services
-        && ownership_mode != OwnershipMode::AllNodes
-        && control_plane.is_some()
-        && modes.leader_election;
+    let ownership_mode = modes.ownership_mode(options, config.ownership_mode);
+    let election_note = modes.election_note(options, ownership_mode).filter(|_| services);
+    let both_on_one_lease = services && control_plane.is_some() && modes.leader_election;
     if both_on_one_lease && hello.interval.is_none() {
         let message = "helloInterval (vip_hello_interval): without hellos a process can announce either Services or the \
                         control plane, not both; run two processes or enable hellos";
@@ -518,6 +519,7 @@ fn build_config(
         cloud,
         log_level,
         log_format: log_format(options),
+        notes: Vec::from_iter(election_note),
         warnings: Vec::new(),
     };
     daemon_config.planner.control_plane_sharing =
@@ -665,11 +667,34 @@ impl AnnouncementModes {
     }
 
     /// Returns how many nodes announce a Service: `configured` with an election, otherwise all.
-    const fn ownership_mode(&self, configured: OwnershipMode) -> OwnershipMode {
+    fn ownership_mode(
+        &self,
+        options: &mut ParsedSettings,
+        configured: OwnershipMode,
+    ) -> OwnershipMode {
+        if (self.arp || self.cloud) && !options.get(&SERVICES_LEADER_ELECTION) {
+            let message = "svc_leaderelection=false has no effect: ARP and clouds always need an elected owner";
+            options.warnings.push(message.to_owned());
+            options.discard(&SERVICES_LEADER_ELECTION);
+        }
+        let is_elected = options.get(&SERVICES_LEADER_ELECTION) && self.leader_election;
         match configured {
-            OwnershipMode::Single if !self.leader_election => OwnershipMode::AllNodes,
+            OwnershipMode::Single if !is_elected => OwnershipMode::AllNodes,
             configured => configured,
         }
+    }
+
+    /// Returns the note for settings with which the original kube-vip announces Services from all nodes.
+    fn election_note(&self, options: &ParsedSettings, mode: OwnershipMode) -> Option<&'static str> {
+        let is_bgp_alone = self.bgp.is_some() && !self.arp && !self.cloud;
+        let has_chosen = options.text(&SERVICES_LEADER_ELECTION).is_some();
+        if !is_bgp_alone || mode != OwnershipMode::Single || has_chosen {
+            return None;
+        }
+        Some(
+            "with vip_leaderelection, one node announces each Service by BGP: set svc_leaderelection=false to \
+             announce Services from all nodes, as the original kube-vip does",
+        )
     }
 }
 

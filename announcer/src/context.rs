@@ -7,6 +7,7 @@ use crate::heartbeat::Heartbeat;
 use crate::k8s::cluster_id::ClusterIdState;
 use crate::k8s::lease_owner::LeaseOwner;
 use crate::k8s::view::ViewState;
+use crate::net::kube_proxy::KubeProxy;
 use announcer_core::address_probes::inherited::InheritedByInterface;
 use announcer_core::balancer::Frontend;
 use announcer_core::election::ElectionEvent;
@@ -115,6 +116,8 @@ pub(crate) struct Context {
     pub(crate) cluster_id: watch::Sender<ClusterIdState>,
     /// From the watches and the check of the API: how current Services and EndpointSlices are.
     pub(crate) view: ViewState,
+    /// Asks kube-proxy. Its watcher says where.
+    pub(crate) kube_proxy: KubeProxy,
 }
 
 /// Channels between direct server return and the rings that keep connections, which the hello thread runs.
@@ -194,6 +197,7 @@ impl Context {
             refusing: watch::Sender::default(),
             cluster_id: watch::Sender::default(),
             view: ViewState::default(),
+            kube_proxy: KubeProxy::default(),
         };
         (context, Queues { events_rx, election_events_rx, report_requests_rx })
     }

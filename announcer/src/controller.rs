@@ -24,7 +24,7 @@ use announcer_core::model::state::ownership::OwnershipEvent;
 use announcer_core::model::vip_groups::{OwnershipByInterface, VipGroup};
 use announcer_core::planner::interface_inputs::interface_inputs;
 use announcer_core::planner::readiness::not_ready_reason;
-use announcer_core::planner::state::{Event, RestartScope};
+use announcer_core::planner::state::Event;
 use announcer_core::planner::write_causes::edited_or_moved_service;
 use announcer_core::planner::{Plan, Planner, VipHost};
 use futures::future::OptionFuture;
@@ -40,16 +40,12 @@ use std::time::Duration;
 use tokio::sync::{broadcast, oneshot, watch};
 use tokio::time::{MissedTickBehavior, interval};
 use types::address::{MacAddress, Vip};
-use types::kubernetes::{NodeName, Role, ServiceKey};
+use types::kubernetes::{NodeName, ServiceKey};
 use types::log_once::LogOnce;
 use types::state_machine::StateMachine;
 
 /// Longest pause between two iterations, so that the liveness probe sees a running loop.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Time for which the owner of the control-plane address goes on after a signal. If its API server is being stopped, too,
-/// probes show that meanwhile, and the address is handed over instead of being left to the kernel.
-const CONTROL_PLANE_SHUTDOWN_DELAY: Duration = Duration::from_secs(1);
 
 /// The driver of the planner.
 pub(crate) struct Controller {
@@ -72,8 +68,6 @@ pub(crate) struct Controller {
     node_errors: LogOnce<NodeError>,
     pub(crate) heartbeat: Heartbeat,
     metrics: ControllerMetrics,
-    /// The control-plane address is never left to the kernel.
-    hands_over_at_shutdown: bool,
 }
 
 impl Controller {
@@ -111,7 +105,6 @@ impl Controller {
             node_errors: LogOnce::new(),
             heartbeat,
             metrics: ControllerMetrics::register(daemon.registry()),
-            hands_over_at_shutdown: context.config.election_policy().hand_over_at_shutdown,
         }
     }
 
@@ -122,11 +115,10 @@ impl Controller {
     pub(crate) async fn run(
         &mut self,
         daemon: &mut Daemon,
-        mut stop_rx: oneshot::Receiver<Option<RestartScope>>,
+        mut stop_rx: oneshot::Receiver<Option<Event>>,
     ) -> anyhow::Result<()> {
         let mut ticks = interval(HEARTBEAT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut shutdown_at = None;
         loop {
             self.heartbeat.beat();
             let timeouts = [self.planner.next_timeout(), self.warning_reporter.next_timeout()];
@@ -148,13 +140,12 @@ impl Controller {
                 () = self.ownership_reporter.flush_due() => {}
                 _ = ticks.tick() => self.update_undone_services(),
                 () = sleep_until(next_timeout) => {}
-                restart = &mut stop_rx, if shutdown_at.is_none() => {
-                    if let Ok(Some(scope)) = restart {
-                        self.handle_event(Event::RestartConfirmed(scope));
+                cause = &mut stop_rx => {
+                    if let Ok(Some(event)) = cause {
+                        self.handle_event(event);
                     }
-                    shutdown_at = Some(self.clock.instant(self.clock.now() + self.shutdown_delay()));
+                    return Ok(());
                 }
-                () = sleep_until(shutdown_at) => return Ok(()),
                 error = daemon.wait_for_failure() => return Err(error),
             }
             self.apply_due_plan(daemon);
@@ -174,16 +165,6 @@ impl Controller {
             self.report_election_event(&event);
         }
         self.ownership_reporter.flush_all();
-    }
-
-    fn shutdown_delay(&self) -> Duration {
-        let ownership = &self.planner.state().common.ownership.by_interface;
-        let mut owned = ownership.iter().flat_map(|(interface, owned)| {
-            owned.groups.keys().filter_map(|id| vip_group(&self.interfaces_tx, interface, *id))
-        });
-        let has_address = owned.any(|group| group.role == Role::ControlPlane && !group.routed);
-        let may_stay = has_address && !self.hands_over_at_shutdown;
-        if may_stay { CONTROL_PLANE_SHUTDOWN_DELAY } else { Duration::ZERO }
     }
 
     /// Handles `first` and all events queued behind it: a burst of a thousand Services costs one plan.
@@ -218,7 +199,7 @@ impl Controller {
 
     fn update_network(&mut self) {
         let network = Arc::clone(&self.network_rx.borrow_and_update());
-        // Before a plan has anybody send on a new interface.
+        // The ARP budget has to know a new interface before a plan makes any task send on it.
         self.arp_budget.set_links(network.links());
         self.handle_event(Event::Network(NetworkEvent::Replaced(network)));
     }

@@ -4,7 +4,6 @@
 use crate::heartbeat::Heartbeat;
 use announcer_core::planner::Plan;
 use announcer_core::planner::state::PlannerState;
-use announcer_core::status::Status;
 use anyhow::Context;
 use futures::FutureExt;
 use prometheus_client::metrics::info::Info;
@@ -14,6 +13,7 @@ use shared::tasks::{ThreadEnd, send_if_changed, with_task_span};
 use std::collections::{BTreeMap, HashMap};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, Id, JoinSet};
+use types::node_status::Status;
 
 type PlanSink = Box<dyn FnMut(&Plan, &PlannerState)>;
 /// Adds what a feature knows to the status.

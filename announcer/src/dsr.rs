@@ -15,7 +15,7 @@ use crate::context::{Context, RingChannels};
 use crate::daemon::Daemon;
 use crate::dsr::socket::DsrSocket;
 use crate::dsr::tables::{DsrMetrics, InstallResult, InstallResults, SteeringTables, WantedRules};
-use crate::health::proxy_readiness::has_endpoint;
+use crate::health::kube_proxy::endpoints::has_endpoint;
 use announcer_core::dsr::message::{AddressId, Key, cluster_id};
 use announcer_core::dsr::plan::{Admission, DsrServices, InterfacePlan, admit};
 use announcer_core::dsr::report::{AddressReport, Problem, problems_to_report};
@@ -60,6 +60,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     daemon.add_status_part(move |status| {
         let reports = reports_rx.borrow().clone();
         status.dsr = reports.iter().map(AddressReport::status).collect();
+        status.add_problems(reports.iter().flat_map(AddressReport::node_problems));
         status.dsr.sort_by(|one, other| {
             (&one.service, one.address).cmp(&(&other.service, other.address))
         });
@@ -78,7 +79,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         services_rx: daemon.watch_plan_part(move |plan, state| {
             let answers = if has_hellos { plan.egress.answers() } else { AnswerPlans::new() };
             let is_complete = !plan.incomplete && state.common.network.is_synced();
-            let kube_proxy = state.common.health.kube_proxy;
+            let kube_proxy = state.common.health.kube_proxy.into();
             is_complete.then(|| Wanted { services: Arc::clone(&plan.dsr), answers, kube_proxy })
         }),
         interfaces_rx: context.interfaces.subscribe(),
@@ -329,7 +330,7 @@ impl Driver {
         send_if_changed(&self.channels.answers_tx, answers);
         let inherited = self.inherited.iter().map(|name| (name.clone(), None));
         let rules = machines().map(|(name, steering)| (name, steering.rules().cloned()));
-        // Also the first empty set is news: it removes inherited tables.
+        // Send an empty set even if the channel already holds one: the first removes inherited tables.
         let rules: WantedRules = inherited.chain(rules).collect();
         if rules.is_empty() || *self.rules_tx.borrow() != rules {
             self.rules_tx.send_replace(rules);

@@ -22,7 +22,7 @@ use crate::egress::tables::EgressTables;
 use announcer_core::egress::plan::EgressPlan;
 use announcer_core::egress::pods::{LocalPod, listed_uids};
 use announcer_core::egress::reconcile::Reconciler;
-use announcer_core::egress::report::{EgressStatus, NodeReport};
+use announcer_core::egress::report::NodeReport;
 use announcer_core::egress::{Facts, Outcome, Translator};
 use announcer_core::model::config::Config;
 use announcer_core::model::host_network::HostNetwork;
@@ -39,6 +39,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::watch;
+use types::node_status::features::EgressStatus;
+use types::node_status::problem::NodeProblem;
 
 /// The latest plan; `None` until the Services are known, and during a shutdown.
 type PlanReceiver = watch::Receiver<Option<Arc<EgressPlan>>>;
@@ -63,7 +65,11 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     daemon.spawn("egress reports", context.report_changes(report_rx, to_event));
     let (shown_tx, shown_rx) = watch::channel(Shown::default());
     let covered_rx = shown_rx.clone();
-    daemon.add_status_part(move |status| status.egress.clone_from(&shown_rx.borrow().statuses));
+    daemon.add_status_part(move |status| {
+        let shown = shown_rx.borrow();
+        status.egress.clone_from(&shown.statuses);
+        status.add_problems(shown.problems.clone());
+    });
     let page = move |client: Option<IpAddr>| {
         let json = serde_json::to_string(&listed_uids(&covered_rx.borrow().covered_pods, client));
         std::future::ready(json.map_err(|error| error.to_string())).boxed()
@@ -92,6 +98,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
 #[derive(Debug, Default, PartialEq)]
 struct Shown {
     statuses: Vec<EgressStatus>,
+    problems: Vec<NodeProblem>,
     /// The pods whose rules the kernel has.
     covered_pods: Vec<LocalPod>,
 }
@@ -196,6 +203,7 @@ impl Driver {
         let covered = outcome.reports.iter().filter(|_| is_installed);
         let mut shown = Shown {
             statuses: outcome.reports.iter().map(|report| report.status()).collect(),
+            problems: outcome.reports.iter().flat_map(|report| report.node_problems()).collect(),
             covered_pods: covered.flat_map(|report| report.covered_pods()).cloned().collect(),
         };
         shown.statuses.sort_by(|one, other| one.service.cmp(&other.service));

@@ -2,9 +2,9 @@
 
 mod access;
 mod cluster_link;
-mod link_quality;
+pub(crate) mod kube_proxy;
+pub mod link_quality;
 mod local_ports;
-pub(crate) mod proxy_readiness;
 mod reason;
 pub(crate) mod stop_cause;
 
@@ -16,16 +16,12 @@ use crate::health::reason::ReasonReporter;
 use announcer_core::health::api_server::{
     API_SERVER_PROBE_TIMEOUT, ApiServerMonitor, Input, Output, ProbeResponse, UNRESPONSIVE_AFTER,
 };
-use announcer_core::health::checks::{HealthCheckMonitor, KubeProxyMonitor};
-use announcer_core::model::needs::NO_ANSWER;
+use announcer_core::health::checks::HealthCheckMonitor;
 use announcer_core::model::state::health::{HealthEvent, Need, ServerHealth};
 use announcer_core::planner::state::Event;
 use futures::future::BoxFuture;
 use shared::clock::Clock;
-use shared::http_admin::{HttpGetError, http_get};
 use shared::kube_client::local_api_server::{HealthClient, LocalApiServer};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval, sleep_until, timeout};
 use types::state_machine::StateMachine;
@@ -36,13 +32,13 @@ const READYZ_PATH: &str = "/readyz?exclude=etcd&exclude=etcd-readiness";
 /// Result of a probe, and the reason if it failed.
 type ProbeOutcome = (Input, String);
 
-/// Starts the configured health check, and in a cluster the probes of the API server for the control plane and of kube-proxy
-/// for Services, and the checks of access.
+/// Starts the configured health check, and in a cluster the probes of the API server and the checks of access.
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let (config, events_tx) = (&context.config, || context.events_tx.clone());
     access::start(context, daemon);
     cluster_link::start(context, daemon);
     link_quality::start(context, daemon);
+    kube_proxy::start(context, daemon);
     let local_server = context.cluster.as_ref().and_then(|cluster| cluster.local.clone());
     if let Some(server) = local_server.filter(|_| config.planner.control_plane.is_some()) {
         let search = LocalPorts::new(context).follow_api_server(server.clone());
@@ -55,13 +51,6 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
             config.health_check.clone().zip(context.files.health_client.clone())
     {
         daemon.spawn("health check", run_control_plane_check(check, client, events_tx()));
-    }
-    if config.planner.services {
-        proxy_readiness::start(context, daemon);
-        daemon.spawn(
-            "kube-proxy probe",
-            run_kube_proxy_probe(KUBE_PROXY_HEALTHZ, KUBE_PROXY_PROBE_INTERVAL, events_tx()),
-        );
     }
 }
 
@@ -216,58 +205,6 @@ pub async fn run_control_plane_check(
             if is_new_reason || changed.is_some() {
                 tracing::warn!(reason = failure, "control plane health check failed");
             }
-        }
-    }
-}
-
-/// Default address of kube-proxy's health endpoint (`--healthz-bind-address`).
-pub const KUBE_PROXY_HEALTHZ: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 10_256);
-/// Interval between two probes.
-pub const KUBE_PROXY_PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// Timeout of a probe. The rules of a kube-proxy that pauses go on serving, so three of them outlast a pause of 3 s.
-const KUBE_PROXY_PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
-
-/// Probes `address` at the interval `period`, and sends [`HealthEvent::KubeProxyHealthChanged`] to `events_tx` whenever the result changes.
-/// Waits while the queue is full. Ends when the receiver is dropped.
-pub async fn run_kube_proxy_probe(
-    address: SocketAddr,
-    period: Duration,
-    events_tx: mpsc::Sender<Event>,
-) {
-    let mut proxy = KubeProxyMonitor::default();
-    let mut reasons = ReasonReporter::new(Need::KubeProxy, &events_tx);
-    let mut ticks = interval(period);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        tokio::select! {
-            _ = ticks.tick() => {}
-            () = events_tx.closed() => return,
-        }
-        let response = timeout(KUBE_PROXY_PROBE_TIMEOUT, http_get(address, "/healthz")).await;
-        let failure = match &response {
-            Ok(Ok(_)) => String::new(),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no response within {} ms", KUBE_PROXY_PROBE_TIMEOUT.as_millis()),
-        };
-        let has_answered = matches!(response, Ok(Err(HttpGetError::ErrorStatus { .. })));
-        let changed = match response {
-            Ok(Ok(_)) => proxy.record(true),
-            Ok(Err(HttpGetError::ErrorStatus { .. })) => proxy.record(false),
-            Ok(Err(_)) | Err(_) => proxy.record_no_answer(),
-        };
-        let Some(is_healthy) = changed else { continue };
-        if is_healthy {
-            tracing::info!("kube-proxy on this host is healthy");
-        } else {
-            tracing::warn!(reason = failure, "kube-proxy on this host is unhealthy");
-            reasons.report(if has_answered { &failure } else { NO_ANSWER }).await;
-        }
-        if events_tx
-            .send(Event::Health(HealthEvent::KubeProxyHealthChanged(is_healthy)))
-            .await
-            .is_err()
-        {
-            return;
         }
     }
 }

@@ -72,6 +72,8 @@ pub struct LeaseSyncInputs {
     pub heard_rx: latest::Receiver<Arc<HeardMembers>>,
     /// Identity of the cluster, which is noted on the Lease for Services.
     pub cluster_id_rx: latest::Receiver<ClusterIdState>,
+    /// For [`Input::EtcdLost`].
+    pub etcd_lost_rx: latest::Receiver<Option<ObjectKey>>,
     /// Owner of the Lease of this node.
     pub lease_owner: LeaseOwner,
     /// Becomes true when all VIPs are handed over.
@@ -86,7 +88,11 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let metrics = LeaseMetrics::register(&mut daemon.endpoints.registry, &daemon.node_label);
     let config = &context.config.planner;
     let Some(cluster) = context.cluster.as_ref().filter(|_| config.hellos) else { return };
+    let control_plane_lease = config.control_plane.as_ref().map(|it| it.lease.clone());
     let inputs = LeaseSyncInputs {
+        etcd_lost_rx: daemon.watch_plan_part(move |plan, _| {
+            control_plane_lease.clone().filter(|_| plan.lacks_etcd())
+        }),
         interfaces_rx: context.interfaces.subscribe(),
         ownership_rx: context.ownership.subscribe(),
         heard_rx: context.heard.subscribe(),
@@ -167,6 +173,7 @@ impl LeaseSyncTask {
         let mut groups = GroupsReceiver::new(inputs.interfaces_rx, inputs.ownership_rx);
         let mut heard_rx = inputs.heard_rx;
         heard_rx.mark_changed();
+        let mut etcd_lost_rx = inputs.etcd_lost_rx;
         let mut shutdown_rx = inputs.shutdown_rx;
         let mut shutting_down = false;
         let mut outputs = self.state_machine.handle_timeout(self.clock.now());
@@ -184,6 +191,7 @@ impl LeaseSyncTask {
                 Ok(()) = heard_rx.changed() => {
                     Some(Input::HeardMembers(Arc::clone(&heard_rx.borrow_and_update())))
                 }
+                Ok(()) = etcd_lost_rx.changed() => Some(Input::EtcdLost(etcd_lost_rx.borrow_and_update().clone())),
                 () = clock::sleep_until(deadline) => None,
                 () = signals::wait_for_shutdown(&mut shutdown_rx), if !shutting_down => {
                     shutting_down = true;
@@ -549,7 +557,7 @@ async fn watch_leases(
     events_tx: mpsc::Sender<LeaseWatchEvent>,
 ) {
     let (api, excluded): (Api<Lease>, _) = if scope == WatchScope::AllNamespaces {
-        // Those of kubelets, each of which is renewed every ten seconds.
+        // Leave out the Leases of kubelets, each of which is renewed every ten seconds.
         (Api::all(client), "metadata.namespace!=kube-node-lease".to_owned())
     } else {
         // A selector by label would miss the Leases of nodes with version 0.1.0, which have none.

@@ -26,6 +26,7 @@ use crate::lost_nodes::reporter::Reporter;
 use announcer_core::lost_nodes::detector::Reachability;
 use announcer_core::lost_nodes::planning::{LostNodesPlan, ping_targets};
 use announcer_core::lost_nodes::report::OffReason;
+use announcer_core::lost_nodes::view_age::ViewAge;
 use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::state::Event;
 use shared::tasks::send_if_changed;
@@ -45,7 +46,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     });
     let (mark_tx, mark_rx) = watch::channel(Err(OffReason::NoProxy));
     if config.avoid_lost_nodes {
-        daemon.spawn("kube-proxy mode", kube_proxy::watch_mark(mark_tx));
+        daemon
+            .spawn("kube-proxy mode", kube_proxy::watch_mark(context.kube_proxy.clone(), mark_tx));
     }
     let (targets_tx, targets_rx) = watch::channel(Err(OffReason::NoService));
     daemon.add_plan_sink(move |_, state| {
@@ -81,11 +83,13 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         reachability_rx: reachability_rx.clone(),
         pods_rx: pods_rx.clone(),
         view: context.view.clone(),
-        comparison: ViewComparison::new(
-            context.view.clone(),
-            cluster.client.clone(),
-            namespace.is_some(),
-        ),
+        comparison: ViewComparison {
+            clock: context.clock,
+            view: context.view.clone(),
+            client: cluster.client.clone(),
+            proxy: context.kube_proxy.clone(),
+            age: ViewAge::new(namespace.is_some()),
+        },
         flows_waiting_tx,
         reporter,
     };
@@ -94,7 +98,9 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         let off = *off_rx.borrow();
         let mut status = status::collect(off, &reachability_rx.borrow(), &applied_rx.borrow());
         if has_controllers {
-            status.redirects = Some(status::redirects(&plan_rx.borrow(), &pods_rx.borrow()));
+            let (redirects, problems) = status::redirects(&plan_rx.borrow(), &pods_rx.borrow());
+            status.redirects = Some(redirects);
+            whole.add_problems(problems);
         }
         whole.lost_nodes = Some(status);
     });

@@ -146,6 +146,7 @@ async fn run_daemon(arguments: Vec<String>, env: Environment) -> ExitCode {
         );
     }
     daemon_config.warnings.iter().for_each(|warning| shared::log::warn_unlimited(warning));
+    daemon_config.notes.iter().for_each(|note| tracing::info!("{note}"));
     if daemon_config.hello_key.is_none()
         && daemon_config.planner.hellos
         && daemon_config.mode.standalone().is_none()

@@ -3,6 +3,7 @@
 pub mod addresses;
 pub mod conntrack;
 pub(crate) mod handshake;
+pub(crate) mod kube_proxy;
 pub mod link_monitor;
 pub(crate) mod netfilter;
 pub mod nftables;

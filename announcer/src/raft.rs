@@ -21,7 +21,7 @@ use crate::raft::wire::Encryption;
 use announcer_core::election::frame::HelloKey;
 use announcer_core::model::recorded_owners::RecordedOwners;
 use announcer_core::model::vip_groups::OwnershipByInterface;
-use announcer_core::raft::{Input, Output, OwnerRecords, RaftConfig, RaftStatus, RecordSync};
+use announcer_core::raft::{Input, Output, OwnerRecords, RaftConfig, RecordSync};
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use shared::clock::{Clock, sleep_until};
@@ -32,6 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use types::kubernetes::NodeName;
+use types::node_status::features::RaftStatus;
 use types::state_machine::StateMachine;
 
 /// Time between two updates of the status.
@@ -214,7 +215,8 @@ impl RaftTask {
             for output in outputs {
                 match output {
                     Output::Write(write) => member.write(write).await,
-                    // Also an unchanged one: it tells a provisional owner that the log can be written.
+                    // Publish even an unchanged view: it tells a provisional owner that the log can be
+                    // written.
                     Output::Publish(view) => {
                         self.channels.view_tx.send_replace(Some(Arc::new(view)));
                     }

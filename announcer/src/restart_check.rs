@@ -77,7 +77,7 @@ fn log_new_failures(before: &OwnersByGroup, unserved: &OwnersByGroup, checks: &R
         if unserved.contains_key(group) && !before.contains_key(group) {
             tracing::warn!(
                 node = %check.owner, targets = ?check.targets.on_owner,
-                "kube-vip has ended on the owner, and TCP handshakes with what served there fail"
+                "kube-vip is silent on the owner, and TCP handshakes with what served there fail"
             );
         }
     }

@@ -9,7 +9,6 @@ use crate::dns::resolve_control_plane;
 use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::state::Event;
 use announcer_core::raft::Peer;
-use announcer_core::status::Status;
 use futures::future::join_all;
 use shared::clock::Clock;
 use shared::resolver::{LOOKUP_TIMEOUT, SystemResolver, resolve_with_timeout};
@@ -20,6 +19,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use types::address::Host;
 use types::kubernetes::NodeName;
+use types::node_status::Status;
 
 /// Timeout of a lookup of the name of a peer, and the pause before the next one.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(10);

@@ -118,5 +118,9 @@ fn k3s_script_prints_same_as_program() {
         generate("manifest", &arguments, &Environment::default()).unwrap().yaml
     });
     let output_text = String::from_utf8(output.stdout).unwrap();
-    assert!(output_text == printed.join("---\n"), "run `make manifests`: {output_text}");
+    // The script prints the roles, too, so its DaemonSet can have the account of the control plane.
+    let expected = printed
+        .join("---\n")
+        .replace("serviceAccountName: kube-vip\n", "serviceAccountName: kube-vip-cp\n");
+    assert!(output_text == expected, "run `make manifests`: {output_text}");
 }

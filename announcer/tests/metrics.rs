@@ -22,11 +22,8 @@ use announcer::reload::ReloadMetrics;
 use announcer::vip::manager::VipMetrics;
 use announcer_core::balancer::pool::Refusal;
 use announcer_core::balancer::{Frontend, Protocol};
-use announcer_core::egress::report::{EgressAddressStatus, EgressStatus};
 use announcer_core::election::address_ownership::{AddressOwnership, WantedAddress};
-use announcer_core::model::bgp_peer::{
-    NextHops, PeerConfig, PeerName, PeerOptions, RouterId, UpdateSource,
-};
+use announcer_core::model::bgp_peer::{NextHops, PeerConfig, PeerName, RouterId, UpdateSource};
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::state::State;
 use prometheus_client::encoding::text::encode;
@@ -37,7 +34,9 @@ use shared::metrics_docs::metrics_markdown;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 use types::bgp::AsNumber;
+use types::bgp::peer_options::PeerOptions;
 use types::kubernetes::{NodeName, ObjectKey, ServiceKey};
+use types::node_status::features::{EgressAddressStatus, EgressStatus};
 use types::placement::known_pools::KnownPools;
 use types::state_machine::Time;
 
@@ -83,6 +82,9 @@ fn documentation_has_every_metric() {
     };
     EgressMetrics::register(registry).set(&[service]);
     LostNodeMetrics::register(registry).begin("n2");
+    announcer::health::link_quality::register_metric(registry)
+        .get_or_create(&[("from_node", "n2".to_owned())])
+        .set(1);
     let _ = EventMetrics::register(registry);
     let _ = HelloMetrics::register(registry);
     let mut lease_sync = LeaseMetrics::register(registry, "n1");

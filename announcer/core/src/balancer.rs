@@ -12,9 +12,9 @@ pub mod redirect;
 pub mod tls_hello;
 
 pub use health_check::{CheckKind, HealthCheck};
+pub use types::node_status::features::Protocol;
 
 use crate::model::peer_vip::PeerVip;
-use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -106,36 +106,6 @@ impl LoadBalancerConfig {
             health_check: HealthCheck { expect_status, ..HealthCheck::new(CheckKind::Https) },
             ..Self::new("kube-apiserver".to_owned(), frontend, Backends::ApiServers { local_port })
         }
-    }
-}
-
-/// Transport protocol.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Protocol {
-    /// TCP, balanced by connection.
-    Tcp,
-    /// UDP, balanced by flow.
-    Udp,
-}
-
-impl Protocol {
-    /// Returns its number in IP headers.
-    #[must_use]
-    pub const fn number(self) -> u8 {
-        match self {
-            Self::Tcp => 6,
-            Self::Udp => 17,
-        }
-    }
-}
-
-impl fmt::Display for Protocol {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Tcp => "tcp",
-            Self::Udp => "udp",
-        })
     }
 }
 
@@ -253,78 +223,6 @@ impl fmt::Display for ProxyProtocol {
         f.write_str(match self {
             Self::V1 => "v1",
             Self::V2 => "v2",
-        })
-    }
-}
-
-/// State of a load balancer, in `kube-vip status`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct LoadBalancerStatus {
-    /// Its name.
-    pub name: String,
-    /// Its protocol.
-    pub protocol: Protocol,
-    /// The port that clients connect to.
-    pub port: u16,
-    /// Addresses of its sockets.
-    pub listeners: Vec<SocketAddr>,
-    /// nftables leads the port of the VIPs to these sockets.
-    pub redirected: bool,
-    /// It takes new connections.
-    pub accepting: bool,
-    /// Number of open connections or UDP flows.
-    pub connections: u32,
-    /// Their limit.
-    pub max_connections: u32,
-    /// Its backends.
-    pub backends: Vec<BackendStatus>,
-    /// What is wrong with sockets and backends.
-    pub problems: Vec<String>,
-}
-
-/// State of a backend.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct BackendStatus {
-    /// Its address.
-    pub address: SocketAddr,
-    /// Its weight.
-    pub weight: u16,
-    /// It is a backup.
-    #[serde(default)]
-    pub backup: bool,
-    /// Its state.
-    pub state: BackendState,
-    /// Error of the check that made it unhealthy.
-    pub why: Option<String>,
-    /// Number of open connections or UDP flows.
-    pub connections: u32,
-    /// Connections are being closed to move them to other backends.
-    pub draining: bool,
-}
-
-/// Whether a backend gets new connections.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum BackendState {
-    /// Its first check has not ended; it gets connections unless another backend is up.
-    Unchecked,
-    /// Healthy.
-    Up,
-    /// Not healthy.
-    Down,
-    /// Not configured any more, and it still has connections.
-    Removed,
-}
-
-impl fmt::Display for BackendState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Unchecked => "unchecked",
-            Self::Up => "up",
-            Self::Down => "down",
-            Self::Removed => "removed",
         })
     }
 }

@@ -1,6 +1,7 @@
 //! BGP-4 (RFC 4271): messages, and the session with one peer.
 
 pub mod adj_rib_out;
+mod aggregates;
 pub mod connection;
 pub mod fsm;
 pub mod message;

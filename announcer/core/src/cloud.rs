@@ -30,9 +30,6 @@ use types::cloud_request::Request;
 use types::kubernetes::{NodeName, Role};
 use types::state_machine::Time;
 
-/// Beginning of each note in `kube-vip status` about an address that cannot be assigned.
-pub const PROBLEM_NOTE_PREFIX: &str = "cannot assign";
-
 /// Ownership of one address by this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Claim {

@@ -11,6 +11,7 @@ mod kernel;
 mod lost_nodes;
 mod other_programs;
 mod process;
+mod reported;
 mod segment;
 
 pub use bgp::BgpSessionFacts;
@@ -21,13 +22,13 @@ use crate::model::config::Config;
 use crate::model::hello::Sender;
 use crate::model::interface::InterfaceName;
 use crate::planner::{Plan, Planner, plan};
-use crate::status::Status;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use types::address::{MacAddress, Vip};
 use types::cloud_request::Failure;
+use types::node_status::Status;
 
 /// What was seen.
 #[derive(Debug)]
@@ -262,6 +263,7 @@ pub fn diagnose(facts: &Facts) -> Vec<Finding> {
     findings.extend(kernel::findings(facts));
     findings.extend(cloud::findings(facts));
     findings.extend(process::findings(facts));
+    findings.extend(reported::findings(facts));
     findings.extend(dsr::findings(facts));
     findings.extend(egress::findings(facts));
     findings.extend(lost_nodes::findings(facts));

@@ -38,7 +38,6 @@ use crate::model::arp_budget::{ArpBudget, Permit};
 use crate::model::forwarding_advert::{JOIN_TIME, MAX_RING_NODES, RingRequest, RingState};
 use crate::model::hello::BootId;
 use crate::model::port_blocks::AnswerState;
-use crate::model::proxy_readiness::ProxyFacts;
 use crate::model::state::health::KubeProxyHealth;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -341,14 +340,11 @@ impl Steering {
 
     /// Returns whether a node whose kube-proxy has this `health` must take no connections of `service`.
     fn lacks_proxy(&self, health: KubeProxyHealth, service: &DsrService) -> bool {
-        let facts = ProxyFacts {
-            // A node makes its offer only after this check has passed.
-            has_endpoint: if service.health_checks.is_empty() { None } else { Some(true) },
-            works_here: health == KubeProxyHealth::Healthy,
-            is_in_use: self.plan.kube_proxy == KubeProxyHealth::Healthy
-                || self.peers.has_healthy_proxy(),
-        };
-        !facts.can_serve()
+        // If no node has a healthy kube-proxy, the cluster uses another proxy, or one that listens elsewhere.
+        let is_in_use =
+            self.plan.kube_proxy == KubeProxyHealth::Healthy || self.peers.has_healthy_proxy();
+        // The health check of a Service shows by itself that a proxy has the rules, and a node makes its offer only after that.
+        is_in_use && service.health_checks.is_empty() && health != KubeProxyHealth::Healthy
     }
 
     /// Returns why this node cannot take connections to `address`, whatever probes and rings say.

@@ -131,7 +131,14 @@ mod tests {
             let mac = Some(MacAddress::new([2, 0, 0, 0, 0, 1]));
             let updated = Interface { name: interface.clone(), index, mac, carrier: true };
             network.apply(NetworkEvent::InterfaceUpdated(updated));
-            let address = HostAddress { interface, ip, prefix_len, owner, is_temporary: false };
+            let address = HostAddress {
+                interface,
+                ip,
+                prefix_len,
+                owner,
+                is_temporary: false,
+                is_permanent: false,
+            };
             network.apply(NetworkEvent::AddressUpdated(address));
         }
         let name = InterfaceName(name.to_owned());

@@ -48,6 +48,11 @@ pub const MAX_SILENCE: Duration = Duration::from_secs(60);
 const DISCOVERY_TIME: Duration = Duration::from_millis(100);
 /// Time in which a handover has succeeded or failed.
 const HANDOVER_TIME: Duration = Duration::from_secs(1);
+/// Time after the last hello of a replaced owner in which unknown segments are dropped, and not reset. A client repeats them at
+/// doubling intervals, so within 2 s it finds the former owner or gets the reset.
+const RESET_DELAY: Duration = Duration::from_millis(1_100);
+/// Limit of the VIPs for that. Their addresses wait for the table, which takes longer with each.
+const MAX_AWAITING_VIPS: usize = 1_000;
 /// Time for which rules are kept after this node has left a ring: a node whose process restarts goes on sending to it.
 const LEAVE_TIME: Duration = MAX_SILENCE;
 /// Time for which forwarding stays off after it has failed.
@@ -87,8 +92,10 @@ pub enum Input {
     OwnershipChanged(BTreeSet<GroupId>),
     /// The layer 2 VIPs that the election has on this node have changed.
     InstalledVipsChanged(BTreeSet<Vip>),
-    /// This node gives these VIPs away without an offer, because they have changed their group.
+    /// This node gives these VIPs away without an offer, because they have changed their group or it was replaced.
     VipsGiven(BTreeSet<Vip>),
+    /// This node has just taken this group from an owner that has been silent since that time.
+    GroupTaken(GroupId, Time),
     /// An ARP message or neighbor advertisement from this address was received.
     NeighborReceived(IpAddr),
     /// Rules were installed, or counters read.
@@ -135,6 +142,8 @@ pub struct Forwarder {
     former: BTreeMap<Vip, Time>,
     /// Buckets of `former`.
     former_buckets: VipBuckets,
+    /// VIPs that were taken from a silent owner, until [`Timers::resets_at`].
+    awaiting_former_owner: BTreeSet<Vip>,
     /// VIPs that routers send to this node.
     routed_here: BTreeSet<Vip>,
     request: Arc<RingRequest>,
@@ -172,6 +181,8 @@ struct Timers {
     repeat_until: Time,
     /// Next attempt to join a ring that was full.
     join_at: Option<Time>,
+    /// End of [`RESET_DELAY`].
+    resets_at: Option<Time>,
 }
 
 impl Forwarder {
@@ -194,6 +205,7 @@ impl Forwarder {
             peers: Peers::from_rules(now, inherited),
             former: inherited.former.keys().map(|vip| (*vip, now)).collect(),
             former_buckets: VipBuckets::from_vips(inherited.former.keys()),
+            awaiting_former_owner: BTreeSet::new(),
             routed_here: BTreeSet::new(),
             request: Arc::default(),
             steered_here: Arc::default(),
@@ -326,6 +338,18 @@ impl Forwarder {
         self.schedule_update(now);
     }
 
+    fn delay_resets(&mut self, now: Time, group: GroupId, until: Time) {
+        if now >= until || self.failure.is_some() {
+            return;
+        }
+        let room = MAX_AWAITING_VIPS.saturating_sub(self.awaiting_former_owner.len());
+        // Skip the VIPs with direct server return, which has its own delay for resets.
+        let vips = self.plan.l2_vips([&group]).filter(|vip| !self.request.vips.contains(vip));
+        self.awaiting_former_owner.extend(vips.take(room));
+        self.timers.resets_at.get_or_insert(until);
+        self.schedule_update(now);
+    }
+
     /// Forgets the VIPs that were given away and for which `has_ended` is true; it gets the time since then.
     fn remove_former_vips(&mut self, now: Time, has_ended: impl Fn(&Self, Vip, Duration) -> bool) {
         let mut former = std::mem::take(&mut self.former);
@@ -445,7 +469,8 @@ impl Forwarder {
             self.serving = VipBuckets::NONE;
             return VipBuckets::NONE;
         }
-        // Routes are announced without a wait for rules, so these are there beforehand.
+        // Routes are announced without waiting for forwarding rules, so the rules for routed VIPs are
+        // installed in advance.
         let routed = match reach {
             Reach::Layer2 => VipBuckets::NONE,
             Reach::Mixed(routed) => VipBuckets::from_vips(routed),
@@ -516,6 +541,7 @@ impl Forwarder {
             reach,
             routed_here: self.routed_here.clone(),
             holds_resets: self.request.holds_until.is_some() && !steered.is_empty(),
+            awaiting_former_owner: self.awaiting_former_owner.clone(),
             steered,
             steered_here: (*self.steered_here).clone(),
         };
@@ -567,6 +593,9 @@ impl StateMachine for Forwarder {
                 let kept = vips.into_iter().filter(|vip| self.plan.keeps_connections_of(*vip));
                 self.add_former_vips(now, &Vec::from_iter(kept));
             }
+            Input::GroupTaken(group, silent_since) => {
+                self.delay_resets(now, group, silent_since + RESET_DELAY)
+            }
             Input::NeighborReceived(ip) => self.peers.on_neighbor(now, ip),
             Input::TableChanged(table) => {
                 self.peers.on_counters(now, &self.table, &table);
@@ -602,6 +631,10 @@ impl StateMachine for Forwarder {
         if now >= self.timers.expiry_at {
             self.expire(now);
         }
+        if self.timers.resets_at.take_if(|at| now >= *at).is_some() {
+            self.awaiting_former_owner.clear();
+            self.schedule_update(now);
+        }
         if self.peers.check_next_hops(now, self.hello_interval, &self.budget, &mut outputs) {
             self.schedule_update(now);
         }
@@ -633,6 +666,7 @@ impl StateMachine for Forwarder {
         let timeouts = [
             self.timers.update_at,
             self.timers.join_at,
+            self.timers.resets_at,
             expiry_at,
             self.next_hello_at(),
             self.peers.next_check_at(),

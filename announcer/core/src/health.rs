@@ -4,5 +4,7 @@ pub mod access;
 pub mod api_server;
 pub mod checks;
 pub mod cluster_link;
+pub mod kube_proxy;
 pub mod local_addresses;
 pub mod options;
+pub mod stop_cause;

@@ -21,6 +21,7 @@ pub mod planning;
 pub mod redirects;
 pub mod report;
 pub mod table;
+pub mod view_age;
 
 #[cfg(test)]
 mod tests;

@@ -11,7 +11,11 @@ use types::pools::{PASSWORD_DIRECTORY, PASSWORD_SECRET};
 /// Environment variable of the container: name and value.
 pub type Variable = (String, String);
 
-/// Object names of a manifest. The two sets can be installed side by side, because no name is in both.
+/// The ServiceAccount of all printed pods. Playbooks print a DaemonSet beside older roles, and only this
+/// account is in those of every release and of the original kube-vip.
+const SERVICE_ACCOUNT: &str = "kube-vip";
+
+/// Object names of a manifest. The two sets can be installed side by side, because they share only the ServiceAccount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ObjectNames {
     /// Names used by kube-vip, for Services with or without the control-plane address.
@@ -27,18 +31,13 @@ impl ObjectNames {
         if services { Self::Services } else { Self::ControlPlane }
     }
 
-    /// Returns the ServiceAccount of the pods. That of the control plane outlasts a removal of the other set.
-    const fn service_account(self) -> &'static str {
+    /// Returns the ServiceAccounts that get the roles. The pods of `manifests/k3s.sh` use `kube-vip-cp`,
+    /// as do DaemonSets for the control plane that 0.6.0 has printed.
+    const fn bound_accounts(self) -> &'static [&'static str] {
         match self {
-            Self::Services => "kube-vip",
-            Self::ControlPlane => "kube-vip-cp",
+            Self::Services => &[SERVICE_ACCOUNT],
+            Self::ControlPlane => &[SERVICE_ACCOUNT, "kube-vip-cp"],
         }
-    }
-
-    /// Returns the ServiceAccounts that get the roles. Pods for the control plane from before 0.6.0 have
-    /// that for Services.
-    fn bound_accounts(self) -> BTreeSet<&'static str> {
-        [self.service_account(), Self::Services.service_account()].into()
     }
 
     /// Returns the name of the DaemonSet.
@@ -204,7 +203,7 @@ pub fn pod(namespace: &str, options: &PodOptions) -> String {
     // No readiness probe: a static pod is ready when it runs, with or without an API server.
     let probes = options.probe_address.map_or_else(String::new, liveness_probe);
     let containers = containers(options, &probes, secret_source);
-    let spec = indented(2, &format!("{credentials}{COMMON_SPEC}{containers}"));
+    let spec = indented(2, &format!("{credentials}{COMMON_SPEC}{STATIC_POD_PRIORITY}{containers}"));
     format!(
         "apiVersion: v1
 kind: Pod
@@ -291,6 +290,9 @@ priorityClassName: system-node-critical
 terminationGracePeriodSeconds: 10
 ";
 
+/// The number of that class. The kubelet looks no class up for a static pod, and would end it among the first at a shutdown.
+const STATIC_POD_PRIORITY: &str = "priority: 2000001000\n";
+
 /// Tolerates all taints: VIPs must be the last to leave a node.
 const TOLERATE_ALL: &str = "nodeSelector:
   kubernetes.io/os: linux
@@ -331,7 +333,7 @@ fn resources_and_security(options: &PodOptions) -> Lines {
 fn service_account_spec(options: &PodOptions) -> Lines {
     match &options.credentials {
         Credentials::ServiceAccount => {
-            format!("serviceAccountName: {}\n", options.object_names.service_account())
+            format!("serviceAccountName: {SERVICE_ACCOUNT}\n")
         }
         // Otherwise the default ServiceAccount would take precedence over the kubeconfig.
         Credentials::Kubeconfig { .. } | Credentials::None => {
@@ -634,7 +636,7 @@ pub fn rbac(namespace: &str, options: &RbacOptions) -> String {
             &subjects,
         ),
     };
-    // It cannot list the names of Leases: nodes have one each.
+    // The rule cannot be limited to Leases of certain names, because each node has its own.
     let more_verbs = if options.scope == RbacScope::Cluster { "" } else { ", list, watch" };
     let lease_rules = format!(
         "- apiGroups: [coordination.k8s.io]   # one for Services, one for the control plane, one per node

@@ -9,6 +9,7 @@ mod admission;
 mod candidates;
 pub mod control_plane;
 mod control_plane_services;
+mod departed_nodes;
 mod disputed;
 pub mod features;
 mod followed_classes;
@@ -65,10 +66,12 @@ use crate::model::peer_vip::PeerVipState;
 use crate::model::problems::{NodeError, Warnings, add_warning};
 use crate::model::reserved_addresses::ReservedAddressEvent;
 use crate::model::state::cluster::ClusterEvent;
+use crate::model::state::health::Need;
 use crate::model::state::ownership::WantedProbes;
 use crate::model::tenants::TenantRules;
 use crate::model::traffic_rules::TrafficRules;
 use crate::model::vip_groups::VipGroups;
+use crate::planner::departed_nodes::Departures;
 use crate::planner::features::KeptVips;
 use crate::planner::groups::PlannedGroups;
 use crate::planner::node_labels::LabelChanges;
@@ -122,6 +125,7 @@ pub struct Planner {
     kept_vips: KeptVips,
     replaced: ReplacedServices,
     awaited_nodes: AwaitedNodes,
+    departures: Departures,
 }
 
 impl Planner {
@@ -143,6 +147,7 @@ impl Planner {
             kept_vips: KeptVips::default(),
             replaced: ReplacedServices::default(),
             awaited_nodes: AwaitedNodes::default(),
+            departures: Departures::default(),
         }
     }
 
@@ -213,6 +218,9 @@ impl StateMachine for Planner {
         {
             self.apply_awaited_nodes(now);
         }
+        if let Event::Cluster(ClusterEvent::HeardNodesChanged(heard)) = &event {
+            self.departures.observe(heard, now);
+        }
         for wait in proxy_wait::started_by(&event, &self.state, &self.config) {
             self.handle_input(now, Event::Health(wait));
         }
@@ -250,6 +258,10 @@ impl StateMachine for Planner {
         }
         if self.awaited_nodes.expire(now) {
             self.apply_awaited_nodes(now);
+        }
+        for node in self.departures.take_due(now) {
+            self.state.common.cluster.departed_nodes.insert(node);
+            self.service_plan.mark_affected(Affected::Everything);
         }
         self.plan_due_at = None;
         let mut plan = next_plan(&mut self.service_plan, &self.state, &self.config);
@@ -290,6 +302,7 @@ impl StateMachine for Planner {
     fn next_timeout(&self) -> Option<Time> {
         let timeouts = [
             self.plan_due_at,
+            self.departures.next_timeout(),
             self.first_route_delay.next_timeout(),
             self.route_drain.next_timeout(),
             self.stale_route_hold.next_timeout(),
@@ -322,6 +335,8 @@ pub struct Plan {
     pub failed_checks: Vec<FailedCheck>,
     /// Other nodes that are not healthy. Only set if VIPs are reached by routes, where hellos do not reach every node.
     pub unhealthy_nodes: BTreeMap<NodeName, NodeHealth>,
+    /// Equally healthy nodes that take the addresses of Services while this one is drained.
+    pub drain_targets: BTreeSet<NodeName>,
     /// Names of the groups that stand for everything this process is a candidate for, by role.
     pub candidate_for: BTreeMap<Role, GroupName>,
     /// Outside a cluster, the group of each VIP in the order of the configuration.
@@ -344,7 +359,7 @@ pub struct Plan {
     pub peers: Vec<PeerConfig>,
     /// Which of these peers come from the ConfigMap, each with its own routes.
     pub named_peers: NamedPeers,
-    /// Routes for all other peers, which add their own attributes ([`PeerOptions::attributes`](crate::model::bgp_peer::PeerOptions)). Incomplete while initial
+    /// Routes for all other peers, which add their own attributes ([`PeerOptions::attributes`](types::bgp::peer_options::PeerOptions)). Incomplete while initial
     /// lists are missing. Kept during shutdown: packets are served until the sessions are closed.
     pub routes: Arc<Routes>,
     /// Service routes to withdraw because healthier nodes serve the same Services. They are first advertised with
@@ -396,6 +411,12 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Returns whether the API server of this host answers, and its etcd does not.
+    #[must_use]
+    pub fn lacks_etcd(&self) -> bool {
+        self.failed_checks.iter().any(|check| check.need == Need::Etcd)
+    }
+
     /// Returns the routes for the peers of the settings, and for each peer of the ConfigMap.
     pub fn bgp_routes(&self) -> impl Iterator<Item = &Arc<Routes>> {
         let named = self.named_peers.sessions.values().map(|session| &session.advertised.routes);
@@ -471,7 +492,7 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
     }
     features.plan_bgp_peers(&mut plan, state, config);
     let assessment = assess(state, config, features.cloud_access());
-    // They may be the reason why lists are missing.
+    // Report failed checks even in an incomplete plan: they may be the reason why lists are missing.
     plan.failed_checks = assessment.failed_checks;
     if plan.incomplete && config.control_plane.is_none() {
         return plan;
@@ -480,6 +501,7 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
     if Announcement::all(state, config).iter().any(Announcement::is_routed) {
         plan.unhealthy_nodes = state.cluster.other_unhealthy_nodes(&config.node);
     }
+    plan.drain_targets = state.cluster.drain_targets(&config.node);
     plan.is_only_node = state.cluster.is_only_node(&config.node);
     let mut vip_groups = PlannedGroups::default();
     if config.services && state.is_synced() {

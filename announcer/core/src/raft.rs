@@ -17,7 +17,6 @@ use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::IpAddr;
 use std::time::Duration;
 use types::address::Host;
 use types::kubernetes::NodeName;
@@ -195,27 +194,6 @@ impl StateMachine for RecordSync {
     fn next_timeout(&self) -> Option<Time> {
         (!self.owned.is_empty()).then_some(self.renew_at)
     }
-}
-
-/// State of the raft group, in `kube-vip status`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct RaftStatus {
-    /// The peer that orders writes, if a majority follows one.
-    pub leader: Option<String>,
-    /// The raft term.
-    pub term: u64,
-    /// The owner of the VIP according to the log; with several VIPs, if all have the same.
-    pub recorded_owner: Option<String>,
-    /// With several VIPs, the owner of each according to the log, by its lowest address.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub recorded_owners: BTreeMap<IpAddr, Option<String>>,
-    /// Connections between peers are encrypted.
-    pub encrypted: bool,
-    /// All peers as `id:address:port`, this one first.
-    pub peers: Vec<String>,
-    /// What went wrong with other peers lately.
-    pub problems: Vec<String>,
 }
 
 #[cfg(test)]

@@ -3,7 +3,9 @@
 use crate::context::Context;
 use crate::daemon::Daemon;
 use announcer_core::model::neighbors::unheard_neighbors;
-use announcer_core::model::problems::NodeError;
+use announcer_core::model::problems::{ENDPOINTS_FORBIDDEN, NodeError};
+use announcer_core::model::state::State;
+use announcer_core::planner::Plan;
 use shared::http_admin::StatusHandler;
 use std::sync::Arc;
 use types::node_summary::NodeSummary;
@@ -26,13 +28,7 @@ pub(super) fn register(context: &Context, daemon: &mut Daemon) {
     let installed_rx = context.installed.subscribe();
     let unheard_rx =
         daemon.watch_plan_part(move |_, state| unheard_neighbors(&state.common, &config));
-    let warnings_rx = daemon.watch_plan_part(|plan, _| {
-        let missing = plan
-            .node_errors
-            .iter()
-            .filter(|error| matches!(error, NodeError::TenantPoolsMissing(_)));
-        Vec::from_iter(missing.map(ToString::to_string))
-    });
+    let warnings_rx = daemon.watch_plan_part(|plan, state| warnings(plan, &state.common));
     let page: StatusHandler = Arc::new(move |_client| {
         let installed = Arc::clone(&installed_rx.borrow());
         let vips = installed.values().flat_map(|on_interface| &on_interface.vips);
@@ -47,4 +43,32 @@ pub(super) fn register(context: &Context, daemon: &mut Daemon) {
         Box::pin(async move { serde_json::to_string(&summary).map_err(|error| error.to_string()) })
     });
     daemon.endpoints.pages.insert("/summary", page);
+}
+
+/// Returns the faults of this node that do not keep it from being ready, so that nothing else shows them.
+fn warnings(plan: &Plan, state: &State) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for error in &plan.node_errors {
+        if matches!(
+            error,
+            NodeError::TenantPoolsMissing(_) | NodeError::ForeignControlPlaneAddress(..)
+        ) {
+            warnings.push(error.to_string());
+        }
+    }
+    let cluster = &state.cluster;
+    if cluster.endpoints_forbidden()
+        && cluster.services().any(|service| cluster.lacks_right_for(service))
+    {
+        warnings.push(ENDPOINTS_FORBIDDEN.to_owned());
+    }
+    // A host that does not run this program cannot name itself.
+    for vip in state.control_plane.iter().flatten() {
+        if state.ownership.has_conflict(*vip) {
+            warnings.push(format!(
+                "another host answers for the control-plane address {vip}: remove it there; the log of kube-vip has its MAC address"
+            ));
+        }
+    }
+    warnings
 }

@@ -11,7 +11,6 @@ use announcer_core::model::interface_input::{
 use announcer_core::model::vip_groups::{
     EligibleNodes, OwnedGroup, Ownership, OwnershipByInterface, TakeoverReason, VipGroup,
 };
-use announcer_core::status::{ServiceStatus, Status};
 use prometheus_client::registry::Registry;
 use shared::clock::Clock;
 use shared::tasks;
@@ -19,6 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::{mpsc, oneshot};
 use types::address::Vip;
 use types::kubernetes::{NodeHealth, NodeHealthByRole, NodeName, Role, ServiceKey};
+use types::node_status::problem::ServiceCause;
+use types::node_status::{ServiceStatus, Status};
 use types::state_machine::Time;
 
 fn sender(node: &str) -> Sender {
@@ -114,7 +115,7 @@ fn services() -> ServiceReport {
                kube-vip.io/allow-reconcile-without-endpoints";
     let waiting = ServiceStatus {
         announced: false,
-        cause: Some("noEndpoints".to_owned()),
+        cause: Some(ServiceCause::NoEndpoints),
         why: Some(why.to_owned()),
         ..announced("default/db")
     };
@@ -123,8 +124,7 @@ fn services() -> ServiceReport {
         dhcp_leases: Vec::new(),
         by_vip: BTreeMap::from([(vip(1), BTreeSet::from(keys))]),
         services: vec![announced("default/api"), waiting, announced("default/web")],
-        routed: Vec::new(),
-        notes: Vec::new(),
+        ..ServiceReport::default()
     }
 }
 
@@ -155,7 +155,7 @@ fn text_output_has_a_line_for_each_vip_and_each_node() {
         notes: Vec::new(),
     };
     let now = Time::at(Duration::from_secs(200));
-    let status = Status::new(&sender("n1"), now, &reports(), context);
+    let status = node_status(&sender("n1"), now, &reports(), context);
     assert_eq!(status::render_status(&status), PRINTED);
     let docs_page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/cli.md");
     let docs_page = std::fs::read_to_string(docs_page).unwrap();
@@ -172,10 +172,10 @@ fn owner_on_another_segment_is_unknown() {
         notes: Vec::new(),
     };
     let now = Time::at(Duration::from_secs(200));
-    let mut status = Status::new(&sender("n1"), now, &reports(), context);
+    let mut status = node_status(&sender("n1"), now, &reports(), context);
     status.groups[0].owner = None;
     for (candidate, is_unknown) in [("n1", false), ("n2", false), ("n9", true)] {
-        status.candidates = vec![announcer_core::status::candidates::CandidatesStatus {
+        status.candidates = vec![types::node_status::candidates::CandidatesStatus {
             addresses: BTreeSet::from([vip(1).ip()]),
             nodes: Some(vec![candidate.to_owned()]),
             ..Default::default()

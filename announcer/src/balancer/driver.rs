@@ -29,6 +29,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::MissedTickBehavior;
 use types::address::{Family, Host};
 use types::log_once::LogOnce;
+use types::node_status::problem::{NodeProblem, ProblemKind};
 
 /// Time after which failed sockets and tables are tried again, and finished drains are noticed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -66,7 +67,7 @@ pub(super) struct Driver {
     health_changed: Arc<Notify>,
     published_tx: watch::Sender<Vec<PublishedBalancer>>,
     /// Listener, name, state and problems of what was published last.
-    published: Vec<(Vec<SocketAddr>, String, bool, Vec<String>)>,
+    published: Vec<(Vec<SocketAddr>, String, bool, Vec<NodeProblem>)>,
     logged_problems: LogOnce<(Frontend, String)>,
     logged_file_limit: LogOnce<u64>,
 }
@@ -78,7 +79,7 @@ struct Balancer {
     listeners: BTreeMap<Binding, BoundListener>,
     checks: BTreeMap<SocketAddr, (CheckTarget, AbortOnDrop<()>)>,
     has_backend: bool,
-    problems: Vec<String>,
+    problems: Vec<NodeProblem>,
 }
 
 struct BoundListener {
@@ -276,7 +277,8 @@ impl Driver {
         resolved: &ResolvedNames,
     ) {
         let (now, listener) = (self.clock.now(), config.frontend);
-        // Each has its own part of the open files, so that a flood on one port leaves the others alone.
+        // Each load balancer has its own share of the open files, so that a flood on one port leaves the
+        // others alone.
         let wanted = self.wanted_connections();
         let part =
             u64::from(self.connection_budget) * u64::from(config.max_connections) / wanted.max(1);
@@ -315,7 +317,11 @@ impl Driver {
             let start = || (target.clone(), self.spawn_check(&balancer.pool, *backend, target));
             balancer.checks.insert(*backend, check.unwrap_or_else(start));
         }
-        balancer.problems = plan.problems.iter().map(ToString::to_string).collect();
+        balancer.problems = plan
+            .problems
+            .iter()
+            .map(|it| NodeProblem::new(ProblemKind::LoadBalancer, it.to_string()))
+            .collect();
         balancer.plan = plan;
     }
 
@@ -348,7 +354,8 @@ impl Driver {
                 };
                 let is_redirected = matches!(binding, Binding::Redirected(_));
                 if error.kind() == io::ErrorKind::AddrInUse && has_vip && !is_redirected {
-                    // It is never tried again: the other program would lose its port when it restarts.
+                    // Never try to bind this port again: kube-vip could take it while the other program
+                    // restarts.
                     tracing::warn!(
                         listener = %frontend,
                         "another program has this port, the load balancer serves it on the VIP only"
@@ -356,7 +363,10 @@ impl Driver {
                     self.ports_in_use.insert(*frontend);
                     self.health_changed.notify_one();
                 } else {
-                    balancer.problems.push(format!("cannot listen: {error}"));
+                    balancer.problems.push(NodeProblem::new(
+                        ProblemKind::LoadBalancer,
+                        format!("cannot listen: {error}"),
+                    ));
                 }
             }
         }
@@ -390,9 +400,10 @@ impl Driver {
         if let Err(error) = self.redirects.sync(&wanted, &self.local_vips) {
             for balancer in self.balancers.values_mut().filter(|balancer| balancer.is_redirected())
             {
-                balancer
-                    .problems
-                    .push(format!("cannot install the nftables rule for its port: {error}"));
+                balancer.problems.push(NodeProblem::new(
+                    ProblemKind::LoadBalancer,
+                    format!("cannot install the nftables rule for its port: {error}"),
+                ));
             }
             return false;
         }
@@ -414,13 +425,13 @@ impl Driver {
         for (frontend, balancer) in
             self.balancers.iter_mut().filter(|(frontend, _)| blocked.contains(frontend))
         {
-            balancer.problems.push(firewall::blocked_port_message(*frontend));
+            balancer.problems.push(firewall::blocked_port_problem(*frontend));
         }
     }
 
     fn publish(&mut self) {
         let problems = self.balancers.iter().flat_map(|(frontend, balancer)| {
-            balancer.problems.iter().map(|problem| (*frontend, problem.clone()))
+            balancer.problems.iter().map(|problem| (*frontend, problem.to_string()))
         });
         for (listener, problem) in self.logged_problems.update(problems) {
             tracing::warn!(%listener, problem, "problem of a load balancer");

@@ -2,9 +2,7 @@
 
 use crate::balancer::metrics::{BackendMetrics, BalancerMetrics};
 use announcer_core::balancer::pool::{BackendPool, FlowOutcome, Refusal};
-use announcer_core::balancer::{
-    BackendState, Frontend, LoadBalancerConfig, Protocol, ProxyProtocol,
-};
+use announcer_core::balancer::{Frontend, LoadBalancerConfig, Protocol, ProxyProtocol};
 use prometheus_client::metrics::counter::Counter;
 use shared::log::CONNECTION_TARGET;
 use std::collections::BTreeMap;
@@ -12,6 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use types::node_status::features::BackendState;
 use types::state_machine::Time;
 
 /// Shortest time between two log lines about refused connections.
@@ -274,7 +273,7 @@ impl Assignment {
     pub(super) fn record_flow(&self, now: Time, outcome: FlowOutcome) {
         let change = self.pool.lock().rules.record_flow(now, self.backend, outcome);
         if let Some((state, error)) = change {
-            // The driver clears it when nothing is left to close.
+            // The driver clears this flag when nothing is left to close.
             self.pool.is_draining.store(true, Ordering::Relaxed);
             log_backend_state(self.pool.frontend, self.backend, state, error);
         }

@@ -1,10 +1,12 @@
 //! The load balancers in `kube-vip status`.
 
 use crate::balancer::pool::SharedPool;
-use announcer_core::balancer::{BackendStatus, LoadBalancerStatus};
 use shared::cli::format_table;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use types::node_status::Status;
+use types::node_status::features::{BackendStatus, LoadBalancerStatus};
+use types::node_status::problem::NodeProblem;
 
 /// What the driver publishes of a load balancer; the counts are read from the pool when somebody asks.
 #[derive(Debug, Clone)]
@@ -13,14 +15,17 @@ pub(super) struct PublishedBalancer {
     pub(super) listeners: Vec<SocketAddr>,
     pub(super) redirected: bool,
     pub(super) accepting: bool,
-    pub(super) problems: Vec<String>,
+    pub(super) problems: Vec<NodeProblem>,
 }
 
 impl PublishedBalancer {
-    pub(super) fn status(&self) -> LoadBalancerStatus {
+    pub(super) fn add_to(&self, status: &mut Status) {
         let pool = &self.pool.lock().rules;
         let config = pool.config();
-        LoadBalancerStatus {
+        status.add_problems(
+            self.problems.iter().map(|problem| problem.clone().about(&config.frontend)),
+        );
+        status.load_balancers.push(LoadBalancerStatus {
             name: config.name.clone(),
             protocol: config.frontend.protocol,
             port: config.frontend.port,
@@ -30,8 +35,8 @@ impl PublishedBalancer {
             connections: pool.connections(),
             max_connections: config.max_connections,
             backends: pool.backend_statuses(),
-            problems: self.problems.clone(),
-        }
+            problems: self.problems.iter().map(ToString::to_string).collect(),
+        });
     }
 }
 

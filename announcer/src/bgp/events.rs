@@ -4,8 +4,9 @@ use crate::bgp::session_results::Failures;
 use announcer_core::bgp::fsm::SessionEvent;
 use announcer_core::bgp::notification::ErrorCode;
 use announcer_core::bgp::session_status::{CloseReason, SessionParams};
-use announcer_core::model::bgp_peer::PeerConfig;
+use announcer_core::model::bgp_peer::{PeerConfig, PeerName};
 use shared::events::{EventRecorder, EventRequest, Severity, Subject};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 use std::sync::Arc;
@@ -28,13 +29,22 @@ pub(super) async fn run_event_reporter(
     recorder: EventRecorder,
     mut events_rx: mpsc::Receiver<PeerEvent>,
     failures_tx: watch::Sender<Failures>,
+    refusing_tx: watch::Sender<BTreeSet<PeerName>>,
 ) {
     while let Some(PeerEvent { config, event }) = events_rx.recv().await {
         log_event(&config, &event);
         let (severity, reason) = event_severity_and_reason(&event);
         let message = event_message(&config, &event);
         failures_tx.send_if_modified(|failures| update_failures(failures, &config, &event));
-        let subject = Subject::Node { name: node.clone(), topic: config.name.to_string() };
+        let mut topic = config.name.to_string();
+        if let SessionEvent::NotEstablished(reason) | SessionEvent::Closed(reason) = &event
+            && reason.is_refused_hold_time()
+        {
+            refusing_tx.send_if_modified(|peers| peers.insert(config.name.clone()));
+            // The next attempt may succeed within a second, and its Event must not replace this one.
+            topic += " hold time";
+        }
+        let subject = Subject::Node { name: node.clone(), topic };
         recorder.record(EventRequest { subject, severity, reason: reason.to_owned(), message });
     }
 }
@@ -252,12 +262,11 @@ fn close_reason_hint(config: &PeerConfig, close_reason: &CloseReason) -> &'stati
             "check the link to the peer; if every session ends like this, it may have TTL security: set ttl-security here, too"
         }
         CloseReason::OtherSpeaker => {
-            "a router has one session with a node, so use the routing table mode (vip_routingtable) with that program"
+            "a router has one session with a node, so use the routing table mode (vip_routingtable) with that program; \
+             if it is kube-vip for the control plane, give it --services and keep this pod off the node"
         }
-        CloseReason::NotificationReceived(received)
-            if received.error_code == ErrorCode::UNACCEPTABLE_HOLD_TIME =>
-        {
-            "the peer has a minimum hold time: raise hold-time or bgp_hold_time if this lasts"
+        _ if close_reason.is_refused_hold_time() => {
+            "the peer has a minimum hold time: set hold-time or bgp_hold_time to it, or each start of kube-vip may cost this node's routes"
         }
         _ => "",
     }
@@ -267,12 +276,11 @@ fn close_reason_hint(config: &PeerConfig, close_reason: &CloseReason) -> &'stati
 pub(super) mod tests {
     use super::*;
     use announcer_core::bgp::notification::Notification;
-    use announcer_core::model::bgp_peer::{
-        MULTIHOP_DISTANCE, NextHops, PeerName, PeerOptions, RouterId, UpdateSource,
-    };
+    use announcer_core::model::bgp_peer::{NextHops, PeerName, RouterId, UpdateSource};
     use std::net::Ipv4Addr;
     use std::time::Duration;
     use types::bgp::AsNumber;
+    use types::bgp::peer_options::{MULTIHOP_DISTANCE, PeerOptions};
 
     pub(crate) fn peer() -> PeerConfig {
         PeerConfig {
@@ -308,6 +316,45 @@ pub(super) mod tests {
             }
         }
         assert!(!sent(&distant, error(libc::ECONNREFUSED)).contains("multihop"));
+    }
+
+    #[test]
+    fn settings_that_hints_name_are_accepted_in_the_config_map_and_in_flags() {
+        let distant = PeerConfig { is_off_link: true, ..peer() };
+        let received = |code| CloseReason::NotificationReceived(Notification::from(code));
+        for (config, reason) in [
+            (&distant, CloseReason::ConnectTimeout),
+            (&peer(), CloseReason::ConnectTimeout),
+            (&peer(), CloseReason::OpenTimeout),
+            (&peer(), CloseReason::NotificationSent(ErrorCode::HOLD_TIMER_EXPIRED.into())),
+            (&peer(), received(ErrorCode::BAD_PEER_AS)),
+            (&peer(), received(ErrorCode::UNACCEPTABLE_HOLD_TIME)),
+        ] {
+            let hint = close_reason_hint(config, &reason);
+            let mut names = Vec::from_iter(hint.split([' ', ',', ':']));
+            // remote-as is a setting of the router.
+            names.retain(|word| {
+                *word == "multihop"
+                    || (word.contains(['-', '_']) && !["remote-as", "kube-vip"].contains(word))
+            });
+            let accepted = Vec::from_iter(names.into_iter().map(accepting_parsers));
+            assert!(!accepted.contains(&(false, false)), "{hint}");
+            assert!(accepted.iter().any(|(in_config_map, _)| *in_config_map), "{hint}");
+            assert!(accepted.iter().any(|(_, in_flags)| *in_flags), "{hint}");
+        }
+    }
+
+    /// Returns whether the ConfigMap takes the setting `name`, and whether flags do.
+    fn accepting_parsers(name: &str) -> (bool, bool) {
+        let value = if name == "multihop" { "true" } else { "30" };
+        let yaml = format!("{{address: 192.0.2.1, as: 1, {name}: {value}}}");
+        let in_list = announcer_core::bgp::options::peer_list::parse_peers(
+            &format!("192.0.2.1:1::::{name}={value}"),
+            &[].into(),
+        );
+        let is_variable =
+            crate::config::options::SETTINGS.iter().any(|setting| setting.variable == name);
+        (types::pools::NamedPeer::parse("tor", &yaml).is_ok(), in_list.is_ok() || is_variable)
     }
 
     #[test]

@@ -49,6 +49,8 @@ pub(super) struct DesiredSession {
     pub(super) config: Arc<PeerConfig>,
     /// Routes to advertise.
     pub(super) routes: DesiredRoutes,
+    /// Only peers of the settings get the control-plane address.
+    pub(super) is_of_settings: bool,
     /// Set to close the session, with how to do it.
     pub(super) stop: Option<ShutdownRequest>,
 }
@@ -60,6 +62,8 @@ pub(super) struct SpeakerContext {
     pub(super) graceful_restart: Option<Duration>,
     pub(super) predecessor: PreviousSpeaker,
     pub(super) prefix_limit: usize,
+    /// This process announces the control-plane address by BGP.
+    pub(super) has_control_plane: bool,
     pub(super) events_tx: mpsc::Sender<PeerEvent>,
     /// The peers with an established session.
     pub(super) sessions_tx: watch::Sender<BTreeSet<PeerName>>,
@@ -186,7 +190,10 @@ impl PeerTask {
     }
 
     /// Runs one session, from the first connection attempt to the last message.
-    async fn run_session(&mut self, DesiredSession { config, routes, .. }: DesiredSession) {
+    async fn run_session(
+        &mut self,
+        DesiredSession { config, routes, is_of_settings, .. }: DesiredSession,
+    ) {
         let context = &self.context;
         let settings = SessionSettings {
             peer: PeerConfig::clone(&config),
@@ -201,6 +208,7 @@ impl PeerTask {
             context.bfd.clone(),
             context.arp_budget.clone(),
         );
+        session.other_speaker = OtherSpeaker::new(context.has_control_plane && is_of_settings);
         let mut events = session.handle_input(PeerInput::DesiredRoutes(routes));
         let publisher =
             SessionPublisher { peer: config.name.clone(), context: self.context.clone() };
@@ -331,7 +339,7 @@ impl SessionDriver {
             Some(input) = self.connection_events_rx.recv() => {
                 if let Some((local, remote)) = input.addresses {
                     self.start_bfd(local, remote);
-                    self.attempt_watch = AttemptWatch::start(local, remote, self.config.options.port);
+                    self.watch_for_attempts(local, remote);
                 }
                 self.handle_input(input.input)
             }
@@ -401,6 +409,14 @@ impl SessionDriver {
     fn start_bfd(&mut self, local: SocketAddr, remote: SocketAddr) {
         if !self.peer_bfd.as_ref().is_some_and(|running| running.is_between(local, remote)) {
             self.peer_bfd = PeerBfd::start(&self.bfd, &self.config, local, remote);
+        }
+    }
+
+    fn watch_for_attempts(&mut self, local: SocketAddr, mut remote: SocketAddr) {
+        // Beside an incoming connection the watch has to go on ignoring our outgoing one.
+        if remote.port() == self.config.options.port || self.attempt_watch.is_none() {
+            remote.set_port(self.config.options.port);
+            self.other_speaker.watch_beside(&mut self.attempt_watch, local, remote);
         }
     }
 

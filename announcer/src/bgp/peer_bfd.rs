@@ -2,8 +2,9 @@
 
 use crate::bfd::{BfdHandle, PathWatch};
 use announcer_core::bfd::session::PathState;
-use announcer_core::model::bgp_peer::{MULTIHOP_DISTANCE, PeerConfig};
+use announcer_core::model::bgp_peer::PeerConfig;
 use std::net::{IpAddr, SocketAddr};
+use types::bgp::peer_options::MULTIHOP_DISTANCE;
 
 /// BFD on the path to a peer. Dropping it ends BFD.
 #[derive(Debug)]

@@ -1,11 +1,12 @@
 //! TCP sockets of BGP connections, with TCP MD5, TTL limits and source address.
 
 use crate::bgp::socket_options;
-use announcer_core::model::bgp_peer::{PeerConfig, PeerDistance};
+use announcer_core::model::bgp_peer::PeerConfig;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use tokio::net::{TcpSocket, TcpStream};
+use types::bgp::peer_options::PeerDistance;
 
 /// DSCP CS6 for network control (RFC 4594 section 3.1), as the value of the TOS byte.
 const TOS_CS6: u32 = 48 << 2;

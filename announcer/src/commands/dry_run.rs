@@ -26,6 +26,7 @@ struct DryRunOutput<'a> {
     settings: Vec<OptionRow>,
     keys: Vec<KeyRow<'a>>,
     warnings: &'a [String],
+    notes: &'a [&'static str],
 }
 
 /// Value and source of a key inside an option, or inside the cloud API file.
@@ -199,10 +200,14 @@ pub fn print(parsed_config: &ParsedConfig, output: OutputFormat) -> ExitCode {
             settings: rows,
             keys,
             warnings: &daemon_config.warnings,
+            notes: &daemon_config.notes,
         }));
     }
     for warning in &daemon_config.warnings {
         print_stderr(warning);
+    }
+    for note in &daemon_config.notes {
+        print_stderr(note);
     }
     let rows: Vec<_> = rows.iter().map(OptionRow::text).collect();
     let mut tables = vec![format_table(["SETTING", "VALUE", "FROM"], &rows)];

@@ -126,9 +126,6 @@ pub fn generate(
         Ok(daemon_config) if all_errors.is_empty() => daemon_config,
         _ => return Err(ConfigErrors(all_errors)),
     };
-    let needs_own_account = manifest_kind == ManifestKind::DaemonSet
-        && credentials == Credentials::ServiceAccount
-        && !daemon_config.planner.services;
     let target = Target {
         kind: manifest_kind,
         credentials,
@@ -152,10 +149,6 @@ pub fn generate(
     let mut warnings = daemon_config.warnings;
     warnings.extend(post_install_hint);
     warnings.extend(keys_warning);
-    // Before 0.6.0 the roles for Services were enough, and users may print only the DaemonSet again.
-    if needs_own_account {
-        warnings.push("this needs the ServiceAccount kube-vip-cp: first apply what \"kube-vip manifest rbac\" prints with the same flags".to_owned());
-    }
     if let (RbacScope::Role(name) | RbacScope::RoleBinding(name), ManifestKind::Rbac) =
         (rbac_scope, manifest_kind)
     {
@@ -598,7 +591,7 @@ fn pod_variables(
     let value = |setting: &Setting| {
         // Only `lb_class_name` has a meaning when empty: no class.
         let is_empty = *setting == LB_CLASS_NAME.setting && options.is_explicitly_empty(setting);
-        // No request has the user and password of its URL.
+        // Leave out the user and password of a URL: kube-vip never sends them in a request.
         let text = options.text(setting).map(without_url_passwords);
         text.or_else(|| is_empty.then(String::new))
     };

@@ -6,12 +6,7 @@ use crate::config::process::HTTP_ADDRESS;
 use crate::config::{self, Environment, http_address};
 use crate::{balancer, dhcp, dsr, egress, lost_nodes, port_mapping, raft};
 use announcer_core::manifest::CONFIG_PATH;
-use announcer_core::status::candidates::CandidatesStatus;
 use announcer_core::status::drain::{DrainedAddress, SimulatedDrain};
-use announcer_core::status::{
-    AddressStatus, InterfaceStatus, KeptConnections, MemberStatus, RoutedAddressStatus,
-    ServiceStatus, Status, VipGroupStatus,
-};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use shared::cli::{
@@ -23,6 +18,11 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use types::define_settings;
 use types::kubernetes::Role;
+use types::node_status::candidates::CandidatesStatus;
+use types::node_status::{
+    AddressStatus, InterfaceStatus, KeptConnections, MemberStatus, RoutedAddressStatus,
+    ServiceStatus, Status, VipGroupStatus,
+};
 use types::settings::{ParsedSettings, Setting, parse_text};
 
 /// A subcommand that queries the process. The process serves JSON at the path of the same name.

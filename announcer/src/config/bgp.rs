@@ -12,9 +12,7 @@ use announcer_core::bgp::options::{
     PEER_ADDRESS, PEER_AS, PEER_PASSWORD, PEER_PASSWORD_FILE, ROUTER_ID, ROUTER_INTERFACE,
     SOURCE_ADDRESS, SOURCE_INTERFACE,
 };
-use announcer_core::model::bgp_peer::{
-    MULTIHOP_DISTANCE, NextHopMode, PeerDistance, PeerName, PeerOptions, PeerSpec, UpdateSource,
-};
+use announcer_core::model::bgp_peer::{NextHopMode, PeerName, PeerSpec, UpdateSource};
 use announcer_core::model::config::{
     Aggregates, BgpConfig, BgpDefaults, PeerSource, RouterIdSource,
 };
@@ -23,6 +21,7 @@ use announcer_core::model::vip_groups::RESTART_TIME;
 use shared::cloud_client::secrets::read_bytes;
 use std::time::Duration;
 use types::bgp::Password;
+use types::bgp::peer_options::{MULTIHOP_DISTANCE, PeerDistance, PeerOptions};
 use types::settings::ParsedSettings;
 
 /// Returns the BGP configuration, or `None` if BGP is off, and the defaults for peers of the ConfigMap. With Equinix Metal, the

@@ -76,6 +76,9 @@ impl WarningReporter {
         let (reason, topic) = match error {
             NodeError::VipIsNodeAddress(vip) => (Reason::VIPUsedAsNodeAddress, vip.to_string()),
             NodeError::TenantPoolsMissing(key) => (Reason::TenantsNotIsolated, key.to_string()),
+            NodeError::ForeignControlPlaneAddress(_, address) => {
+                (Reason::ForeignControlPlaneAddress, address.ip.to_string())
+            }
             _ => return,
         };
         self.recorder.record(EventRequest {

@@ -1,8 +1,8 @@
 //! The table of DHCP leases in `kube-vip status`.
 
-use announcer_core::dhcp::plan::DhcpLeaseStatus;
 use k8s_openapi::jiff::Timestamp;
 use shared::cli::format_table;
+use types::node_status::features::DhcpLeaseStatus;
 
 /// Returns the table; `None` without leases.
 pub(crate) fn render(leases: &[DhcpLeaseStatus]) -> Option<String> {

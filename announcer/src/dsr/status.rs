@@ -1,7 +1,7 @@
 //! The table of direct server return in `kube-vip status`.
 
-use announcer_core::dsr::report::DsrStatus;
 use shared::cli::format_table;
+use types::node_status::features::DsrStatus;
 
 /// Returns the table; `None` if no Service has direct server return.
 pub(crate) fn render(addresses: &[DsrStatus]) -> Option<String> {

@@ -1,11 +1,11 @@
 //! Metrics of egress.
 
-use announcer_core::egress::report::EgressStatus;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use std::sync::atomic::AtomicU64;
+use types::node_status::features::EgressStatus;
 
 /// Metrics of egress.
 #[derive(Debug, Clone, Default)]

@@ -1,7 +1,7 @@
 //! The table of egress in `kube-vip status`.
 
-use announcer_core::egress::report::{EgressAddressStatus, EgressStatus};
 use shared::cli::format_table;
+use types::node_status::features::{EgressAddressStatus, EgressStatus};
 use types::text::short_list;
 
 /// Returns the table; `None` if no Service has egress.

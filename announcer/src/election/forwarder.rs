@@ -59,6 +59,8 @@ pub(super) struct ForwarderDriver {
     request: Option<Arc<RingRequest>>,
     /// Revision of the ownership that the state machine knows.
     revision: Option<u64>,
+    /// Time of the latest takeover that the forwarder knows of.
+    last_takeover_at: Time,
     outputs: Vec<Output>,
 }
 
@@ -80,6 +82,7 @@ impl ForwarderDriver {
             request: None,
             inputs: ForwarderInputs::new(Some(channels)),
             revision: None,
+            last_takeover_at: Time::START,
             outputs: Vec::new(),
         })
     }
@@ -172,6 +175,18 @@ impl ForwarderDriver {
             );
             let vips = ownership.groups.values().flat_map(|group| &group.vips);
             self.handle_input(now, Input::InstalledVipsChanged(vips.copied().collect()));
+            for (id, group) in &ownership.groups {
+                if let Some(silent_since) = group.owner_lost_at
+                    && group.since > self.last_takeover_at
+                {
+                    self.handle_input(now, Input::GroupTaken(*id, silent_since));
+                }
+            }
+            self.last_takeover_at = ownership
+                .groups
+                .values()
+                .map(|group| group.since)
+                .fold(self.last_takeover_at, Time::max);
         }
         let table = self.inputs.tables_rx.borrow().get(&self.interface).cloned();
         if let Some(table) = table {

@@ -210,6 +210,7 @@ mod tests {
             answer_time: None,
             candidacies: Vec::new(),
             knows_egress: false,
+            fence_yields: false,
             lossy_nodes: Vec::new(),
         }
     }

@@ -142,7 +142,8 @@ impl FenceManager {
             wanted.iter().for_each(|(interface, wanted)| self.sync_one(interface, wanted, &hello));
         }
         self.hold_open(wanted);
-        // After the addresses that a previous process left behind are fenced.
+        // Remove stale fences only now, when new ones cover the addresses that a previous process left
+        // behind.
         if !std::mem::replace(&mut self.cleaned_up, true) {
             self.uninstall_stale();
         }
@@ -155,9 +156,11 @@ impl FenceManager {
             let Some(Some(InstalledFence { fence, .. })) = self.installed.get(interface) else {
                 continue;
             };
-            if let Err(error) =
-                fence.table.change(&table::reopen_batch(fence.table.name(), HOLD_OPEN_TIME))
-            {
+            if let Err(error) = fence.table.change(&table::reopen_batch(
+                fence.table.name(),
+                &fence.layout,
+                HOLD_OPEN_TIME,
+            )) {
                 tracing::warn!(%interface, %error, "failed to hold the nftables fence open, retrying");
             }
         }
@@ -265,7 +268,7 @@ impl FenceManager {
             self.metrics.set(interface, false);
             match fence.uninstall() {
                 Ok(()) => drop(self.blind.insert(interface.clone(), index)),
-                // It is installed again, and found closed again.
+                // The fence will be installed again and found closed again, which retries the removal.
                 Err(error) => tracing::warn!(%error, "failed to remove nftables fence, retrying"),
             }
         }
@@ -370,6 +373,7 @@ fn layout(wanted: &WantedFence) -> Layout {
     Layout {
         others: wanted.others.iter().map(|other| other.0.clone()).collect(),
         without_egress: lacks_egress.then_some(WithoutEgress { index, ipv4, ipv6 }),
+        can_close: kernel_features::has(KernelFeature::SetDeletion),
     }
 }
 

@@ -39,6 +39,9 @@ pub(super) fn start(context: &Context, daemon: &mut Daemon) {
         let check = move || check_etcd(server.clone(), lease.clone());
         daemon.spawn("etcd check", run_access_check(Need::Etcd, ETCD_SCHEDULE, check, events_tx()));
     }
+    if let Some(servers) = cluster.servers.clone() {
+        daemon.add_plan_sink(move |plan, _| servers.set_local_lacks_etcd(plan.lacks_etcd()));
+    }
     let ports = context.config.health_check_ports.clone();
     if config.control_plane.is_some() && !ports.is_empty() {
         let local_ports = LocalPorts::new(context);
@@ -60,7 +63,7 @@ pub(super) fn start(context: &Context, daemon: &mut Daemon) {
         daemon.spawn("BGP session check of pools", task);
         let wanted_rx = wanted_rx.clone();
         daemon.add_status_part(move |status| {
-            status.notes.extend(wanted_rx.borrow().notes(&sessions_rx.borrow()));
+            status.note_problems(wanted_rx.borrow().notes(&sessions_rx.borrow()));
         });
     }
     let has_other_way = config.arp || config.routing_table.is_some();
@@ -85,8 +88,8 @@ async fn check_etcd(server: LocalApiServer, lease: ObjectKey) -> CheckResult {
     let ObjectKey { namespace, name } = lease;
     let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}");
     match server.get(&path).await {
-        Ok(status) => CheckResult::of_etcd(status.as_u16()),
-        // The probe of the server itself reports that.
+        Ok(status) => CheckResult::of_api(status.as_u16()),
+        // An unreachable API server is reported by its own probe, and says nothing about etcd.
         Err(_) => CheckResult::Inconclusive,
     }
 }
@@ -193,27 +196,14 @@ impl AccessReporter {
         }
     }
 
-    /// Checks a value that tells of each change, so that no timer runs while all is well. Calls `on_loss` with the reason
-    /// each time that the access is lost.
-    pub(super) async fn follow<T>(
-        mut self,
-        mut value_rx: watch::Receiver<T>,
-        check: fn(&T) -> CheckResult,
-        on_loss: impl Fn(&str),
-    ) {
+    /// Follows a result that tells of each change, so that no timer runs while all is well.
+    pub(super) async fn follow(mut self, mut result_rx: watch::Receiver<CheckResult>) {
         loop {
-            let result = check(&value_rx.borrow_and_update());
-            let was_lost = self.reported == Some(Access::Lost);
-            let access = self.record(result.clone()).await;
-            if access == Access::Lost
-                && !was_lost
-                && let CheckResult::Failed(reason) = &result
-            {
-                on_loss(reason);
-            }
+            let result = result_rx.borrow_and_update().clone();
+            let access = self.record(result).await;
             if access != Access::Confirmed {
                 tokio::time::sleep(self.interval).await;
-            } else if value_rx.changed().await.is_err() {
+            } else if result_rx.changed().await.is_err() {
                 return;
             }
         }

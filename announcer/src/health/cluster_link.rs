@@ -19,5 +19,5 @@ pub(super) fn start(context: &Context, daemon: &mut Daemon) {
         send_if_changed(&result_tx, cluster_link::check(&state.common, &config));
     });
     let reporter = AccessReporter::new(Need::ClusterLink, LINK_SCHEDULE, &context.events_tx);
-    daemon.spawn("cluster link check", reporter.follow(result_rx, CheckResult::clone, |_| {}));
+    daemon.spawn("cluster link check", reporter.follow(result_rx));
 }

@@ -1,4 +1,3 @@
 mod access;
 mod api_server;
 mod health_check;
-mod proxy;

@@ -57,7 +57,7 @@ pub struct NodeNeeds {
     pub this_node: NodeName,
     /// Is told of that Node.
     pub lease_owner: LeaseOwner,
-    /// Whether a pool or a peer selects nodes. From then on all Nodes are watched, with their labels.
+    /// Whether the planner needs other Nodes, as for a pool that selects some. From then on all Nodes are watched, with their labels.
     pub labels_rx: watch::Receiver<bool>,
 }
 
@@ -118,11 +118,13 @@ async fn watch_scope(
     if let NodeScope::OwnOfMany(own) = scope
         && let Some(name) = other_node_if_many(&client, &own, &events_tx).await
     {
-        // A node that is alone does not wait for neighbors.
+        // Report one other Node. Otherwise this node would think that it is alone in the cluster, and would
+        // not wait for neighbors.
         let other = Node {
             name,
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
+            exclusion: None,
             labels: Labels::default(),
             addresses: Vec::new(),
         };
@@ -270,6 +272,7 @@ mod tests {
     fn node(name: &str, health: NodeHealth) -> Node {
         let (service_labels, addresses) = (BTreeMap::new(), Vec::new());
         Node {
+            exclusion: None,
             name: NodeName(name.to_owned()),
             health,
             service_labels,

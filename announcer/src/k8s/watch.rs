@@ -22,6 +22,7 @@ use shared::convert::service_without_managed_fields::ServiceObject;
 use shared::convert::{self, NodeObject};
 use shared::kube_client::KubeConnection;
 use shared::kube_client::connector::ApiServers;
+use shared::watch::endpoint_slices::SliceWatch;
 use shared::watch::{WatchUpdate, watch_and_report_gaps, watch_objects};
 use std::net::{IpAddr, SocketAddr};
 use tokio::sync::{mpsc, watch};
@@ -180,15 +181,16 @@ async fn watch_endpoint_slices(
             watch_api_server_endpoints(client.clone(), servers.clone(), events_tx.clone()).await;
         }
     };
-    let api: Api<EndpointSlice> = match &scope.namespace {
-        Some(namespace) => Api::namespaced(client.clone(), namespace),
-        None => Api::all(client.clone()),
-    };
     // A headless Service cannot be of type LoadBalancer, but it keeps its pods from being redirected.
-    let mut labels = "kubernetes.io/service-name".to_owned();
+    let mut slices = watcher::Config::default().labels("kubernetes.io/service-name");
+    let mut endpoints = watcher::Config::default();
     if !scope.needs_backends {
-        labels = format!("{labels},!{HEADLESS_LABEL}");
+        slices = slices.labels(&format!("kubernetes.io/service-name,!{HEADLESS_LABEL}"));
+        endpoints = endpoints.labels(&format!("!{HEADLESS_LABEL}"));
     }
+    let mut watch = SliceWatch::new(client.clone(), scope.namespace.clone(), slices, endpoints);
+    watch.is_open_tx = view.slices_open.clone();
+    let reads_endpoints_rx = watch.reads_endpoints_tx.subscribe();
     let to_events = |observed| {
         view.confirm();
         let (event, addresses) = match observed {
@@ -196,6 +198,9 @@ async fn watch_endpoint_slices(
                 (ClusterEvent::EndpointSliceUpdated(slice), addresses)
             }
             WatchUpdate::Deleted(key) => (ClusterEvent::EndpointSliceDeleted(key), None),
+            WatchUpdate::Synced if *reads_endpoints_rx.borrow() => {
+                (ClusterEvent::EndpointsSynced, None)
+            }
             WatchUpdate::Synced => (ClusterEvent::EndpointSlicesSynced, None),
             WatchUpdate::Forbidden => (ClusterEvent::EndpointSlicesForbidden, None),
         };
@@ -205,18 +210,14 @@ async fn watch_endpoint_slices(
         let addresses = convert::api_server_addresses(&object);
         let is_headless = object.labels().contains_key(HEADLESS_LABEL);
         let mut slice = convert::convert_endpoint_slice(object)?;
-        // kube-proxy ignores such a slice, so it must not count for a load balancer. No Service can have this name.
+        // kube-proxy ignores headless slices, so they must not count for a load balancer. File the slice
+        // under a name that no Service can have.
         if is_headless {
             slice.service.name = format!("{} (headless)", slice.service.name).into();
         }
         Some((slice, addresses))
     };
-    let selector = watcher::Config::default().labels(&labels);
-    let is_open_tx = view.slices_open.clone();
-    tokio::join!(
-        watch_and_report_gaps(api, selector, trim, to_events, events_tx.clone(), is_open_tx),
-        api_server_endpoints
-    );
+    tokio::join!(watch.run(trim, to_events, events_tx.clone()), api_server_endpoints);
 }
 
 /// Watches the EndpointSlices of the Service `default/kubernetes`, if the main watch does not cover its namespace.
@@ -225,20 +226,12 @@ async fn watch_api_server_endpoints(
     servers: Option<ApiServers>,
     events_tx: mpsc::Sender<Event>,
 ) {
-    let api: Api<EndpointSlice> = Api::namespaced(client, "default");
-    let selector = watcher::Config::default().labels("kubernetes.io/service-name=kubernetes");
     let to_event = |observed| match observed {
         WatchUpdate::Applied(addresses) => report_api_servers(Some(addresses), servers.as_ref()),
         _ => None,
     };
-    watch_objects(
-        api,
-        selector,
-        |object| convert::api_server_addresses(&object),
-        to_event,
-        events_tx,
-    )
-    .await;
+    let watch = SliceWatch::of_api_servers(client);
+    watch.run(|object| convert::api_server_addresses(&object), to_event, events_tx).await;
 }
 
 /// Tells the client the addresses of the API servers, and returns the event for the planner.

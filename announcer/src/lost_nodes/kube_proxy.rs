@@ -1,129 +1,86 @@
 //! Asks the kube-proxy of this host for its mode, its masquerade mark, and the age of its view.
 
-use crate::health::proxy_readiness::METRICS_PORT;
 use crate::k8s::view::ViewState;
-use announcer_core::lost_nodes::kube_proxy::{last_change, masquerade_mark};
+use crate::net::kube_proxy::KubeProxy;
+use announcer_core::lost_nodes::kube_proxy::{MarkMemory, last_change, masquerade_mark};
 use announcer_core::lost_nodes::report::OffReason;
+use announcer_core::lost_nodes::view_age::ViewAge;
 use kube::Client;
-use shared::http_admin::http_get;
+use shared::clock::Clock;
 use shared::tasks::send_if_changed;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 const QUERY_INTERVAL: Duration = Duration::from_secs(10);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time for which an answer is believed. The rules of kube-proxy stay while it restarts.
-const ANSWER_TTL: Duration = Duration::from_secs(60);
-const LOCALHOST: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
-/// Time by which kube-proxy may learn of the same change later than this process.
-const WATCH_SKEW: Duration = Duration::from_millis(500);
-/// Longest time between two confirmations of a view that is current: the API is checked every 8 s, within 5 s.
-const CONFIRMATION_GAP: Duration = Duration::from_secs(14);
-/// Time for which kube-proxy's last change is not read again.
-const METRICS_TTL: Duration = Duration::from_millis(900);
 /// Time limit for the metrics, and for the API server. New rules wait for them, so it is short.
 const COMPARISON_TIMEOUT: Duration = Duration::from_millis(300);
-/// Time that the planner gets to catch up with a watch that has resumed.
-const CATCH_UP_TIME: Duration = Duration::from_secs(2);
 
 /// The mark, or why there is none.
 pub(super) type MarkReceiver = watch::Receiver<Result<u32, OffReason>>;
 
 /// Keeps the latest answer in `mark_tx`; never returns.
-pub(super) async fn watch_mark(mark_tx: watch::Sender<Result<u32, OffReason>>) {
-    let mut answered_at = Instant::now();
+pub(super) async fn watch_mark(proxy: KubeProxy, mark_tx: watch::Sender<Result<u32, OffReason>>) {
+    let started_at = Instant::now();
+    let mut memory = MarkMemory::default();
     loop {
-        let mark = timeout(QUERY_TIMEOUT, query()).await.unwrap_or(Err(OffReason::NoProxy));
-        let has_answered = mark != Err(OffReason::NoProxy);
-        if has_answered {
-            answered_at = Instant::now();
-        }
-        if has_answered || answered_at.elapsed() > ANSWER_TTL {
+        let mark = timeout(QUERY_TIMEOUT, query(&proxy)).await.unwrap_or(Err(OffReason::NoProxy));
+        if memory.is_replaced_by(&mark, started_at.elapsed()) {
             send_if_changed(&mark_tx, mark);
         }
         sleep(QUERY_INTERVAL).await;
     }
 }
 
-async fn query() -> Result<u32, OffReason> {
-    for ip in LOCALHOST {
-        let address = SocketAddr::new(ip, METRICS_PORT);
-        let Ok(mode) = http_get(address, "/proxyMode").await else { continue };
-        let config = http_get(address, "/configz").await.unwrap_or_default();
-        return masquerade_mark(&mode, &config);
-    }
-    Err(OffReason::NoProxy)
+async fn query(proxy: &KubeProxy) -> Result<u32, OffReason> {
+    let mode = proxy.page("/proxyMode").await.ok_or(OffReason::NoProxy)?;
+    masquerade_mark(&mode, &proxy.page("/configz").await.unwrap_or_default())
 }
 
-async fn query_last_change() -> Option<SystemTime> {
-    for ip in LOCALHOST {
-        if let Ok(metrics) = http_get(SocketAddr::new(ip, METRICS_PORT), "/metrics").await {
-            return UNIX_EPOCH.checked_add(last_change(&metrics)?);
-        }
-    }
-    None
-}
-
-/// Compares the view of this process with that of kube-proxy. If the lost node has taken the only API server with it, neither
-/// hears of a change, and the view stays as good as any.
+/// Asks kube-proxy and the API server what [`ViewAge`] needs.
 pub(super) struct ViewComparison {
-    view: ViewState,
-    client: Client,
-    tolerance: Duration,
-    /// Set while there are rules to judge.
-    proxy_changed_at: Option<SystemTime>,
-    read_at: Option<Instant>,
-    outdated_at: Option<Instant>,
+    pub(super) clock: Clock,
+    pub(super) view: ViewState,
+    pub(super) client: Client,
+    pub(super) proxy: KubeProxy,
+    pub(super) age: ViewAge,
 }
 
 impl ViewComparison {
-    /// With `has_one_namespace`, kube-proxy hears of changes that this process never does.
-    pub(super) const fn new(view: ViewState, client: Client, has_one_namespace: bool) -> Self {
-        let tolerance = if has_one_namespace { CONFIRMATION_GAP } else { WATCH_SKEW };
-        Self { view, client, tolerance, proxy_changed_at: None, read_at: None, outdated_at: None }
-    }
-
-    /// Returns whether there are rules, and kube-proxy has heard of a change that they may lack. At rest it is not asked.
+    /// Returns whether this process has rules for lost nodes, and kube-proxy has seen a change that they may
+    /// lack. Without such rules kube-proxy is not asked.
     pub(super) async fn is_outdated(&mut self, has_rules: bool) -> bool {
         if !has_rules {
-            self.proxy_changed_at = None;
-            self.read_at = None;
+            self.age.forget_proxy();
             return false;
         }
-        let is_due = self.read_at.is_none_or(|read_at| read_at.elapsed() >= METRICS_TTL);
-        if is_due && self.is_before(SystemTime::now()) {
-            self.ask_proxy_and_api().await;
+        let unix_time = UNIX_EPOCH.elapsed().unwrap_or_default();
+        if self.age.should_ask(self.clock.now(), unix_time, self.confirmed_at()) {
+            let metrics =
+                timeout(COMPARISON_TIMEOUT, self.proxy.page("/metrics")).await.unwrap_or(None);
+            self.age.record_answer(
+                self.clock.now(),
+                unix_time,
+                metrics.as_deref().and_then(last_change),
+            );
+            // kube-proxy may only have learned of an old change late, as when its watch has hung on the lost
+            // node. If our watches are open and the API server answers, our view counts as current.
+            if self.age.lags_behind_proxy(self.confirmed_at())
+                && self.view.is_open()
+                && let Ok(Ok(_)) =
+                    timeout(COMPARISON_TIMEOUT, self.client.apiserver_version()).await
+            {
+                self.view.confirm();
+            }
         }
-        if self.lags_behind_proxy() {
-            self.outdated_at = Some(Instant::now());
-        }
-        self.outdated_at.is_some_and(|outdated_at| outdated_at.elapsed() < CATCH_UP_TIME)
+        self.age.is_outdated(self.clock.now(), self.confirmed_at())
     }
 
-    async fn ask_proxy_and_api(&mut self) {
-        let answer = timeout(COMPARISON_TIMEOUT, query_last_change()).await.unwrap_or(None);
-        // If kube-proxy does not tell, the view has to have been current at the loss.
-        let assumed = SystemTime::now().checked_sub(CONFIRMATION_GAP);
-        self.proxy_changed_at = answer.or(self.proxy_changed_at).or(assumed);
-        // kube-proxy may be the one that was late, as when its watch has hung on the lost node.
-        if self.lags_behind_proxy()
-            && self.view.is_open()
-            && let Ok(Ok(_)) = timeout(COMPARISON_TIMEOUT, self.client.apiserver_version()).await
-        {
-            self.view.confirm();
-        }
-        self.read_at = Some(Instant::now());
-    }
-
-    fn lags_behind_proxy(&self) -> bool {
-        self.proxy_changed_at.is_some_and(|changed_at| self.is_before(changed_at))
-    }
-
-    /// Returns whether the view may lack what kube-proxy has learnt at `time`.
-    fn is_before(&self, time: SystemTime) -> bool {
-        let confirmed = self.view.last_confirmation();
-        confirmed.is_none_or(|confirmed| confirmed.wall_time + self.tolerance < time)
+    /// Returns the Unix time at which the view was last known to be current; zero if it never was.
+    fn confirmed_at(&self) -> Duration {
+        let time =
+            self.view.last_confirmation().map_or(UNIX_EPOCH, |confirmed| confirmed.wall_time);
+        time.duration_since(UNIX_EPOCH).unwrap_or_default()
     }
 }

@@ -5,8 +5,10 @@ use crate::lost_nodes::reporter::Applied;
 use announcer_core::lost_nodes::checks::Cause;
 use announcer_core::lost_nodes::detector::Reachability;
 use announcer_core::lost_nodes::planning::LostNodesPlan;
-use announcer_core::lost_nodes::report::{AvoidedNode, LostNodesStatus, OffReason, RedirectStatus};
+use announcer_core::lost_nodes::report::OffReason;
 use shared::cli::{format_duration, format_table};
+use types::node_status::features::{AvoidedNode, LostNodesStatus, RedirectStatus};
+use types::node_status::problem::{NodeProblem, ProblemKind};
 
 pub(super) fn collect(
     off: Option<OffReason>,
@@ -29,18 +31,24 @@ pub(super) fn collect(
     }
 }
 
-pub(super) fn redirects(plan: &LostNodesPlan, pods: &KnownPods) -> RedirectStatus {
-    let mut status =
-        RedirectStatus { controller_pods: Vec::new(), problems: plan.controllers.problems.clone() };
+pub(super) fn redirects(
+    plan: &LostNodesPlan,
+    pods: &KnownPods,
+) -> (RedirectStatus, Vec<NodeProblem>) {
+    let mut status = RedirectStatus::default();
+    let mut problems = plan.controllers.problems.clone();
     if pods.is_forbidden && !*pods.is_open.borrow() {
-        status.problems.push(
-            "the Pods cannot be read; let the role of kube-vip list and watch pods".to_owned(),
-        );
+        problems.push(NodeProblem::with_remedy(
+            ProblemKind::LostBackends,
+            "the Pods cannot be read",
+            "let the role of kube-vip list and watch pods",
+        ));
     } else if pods.is_listed {
         let sources = pods.addresses.sources(&plan.controllers);
         status.controller_pods = sources.iter().map(ToString::to_string).collect();
     }
-    status
+    status.problems = problems.iter().map(ToString::to_string).collect();
+    (status, problems)
 }
 
 /// Returns the table; `None` if no node is avoided.

@@ -674,7 +674,14 @@ impl KernelState {
         let KernelAddress { index, ip, length, temporary: passing, .. } = address;
         let link = self.interface_name(index)?;
         let owner = owner(&address, self.mark);
-        Some(HostAddress { interface: link, ip, prefix_len: length, owner, is_temporary: passing })
+        Some(HostAddress {
+            interface: link,
+            ip,
+            prefix_len: length,
+            owner,
+            is_temporary: passing,
+            is_permanent: address.permanent,
+        })
     }
 }
 

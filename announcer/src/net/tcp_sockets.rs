@@ -38,7 +38,7 @@ fn destroy_sockets(addresses: &BTreeSet<IpAddr>, deadline: Instant) -> io::Resul
         }
         match exchange(&netlink, &socket.destroy_request(), |_| {}) {
             Ok(()) => count += 1,
-            // It has ended meanwhile.
+            // The connection has ended since the sockets were listed.
             Err(error) if matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ESTALE)) => {}
             Err(error) => return Err(error),
         }
@@ -46,19 +46,20 @@ fn destroy_sockets(addresses: &BTreeSet<IpAddr>, deadline: Instant) -> io::Resul
     Ok(count)
 }
 
-/// Returns whether another process has an open connection that `is_wanted`. It waits for the kernel.
-pub(crate) fn is_open_in_other_process(is_wanted: impl Fn(&TcpSocket) -> bool) -> io::Result<bool> {
+/// Returns each open connection of other processes that `is_wanted`, and maybe one that this process closes just now. It waits for the kernel.
+pub(crate) fn of_other_processes(
+    is_wanted: impl Fn(&TcpSocket) -> bool,
+) -> io::Result<Vec<TcpSocket>> {
     let netlink = NetfilterSocket::with_protocol(libc::NETLINK_SOCK_DIAG)?;
     let mut found = list(&netlink, |socket| socket.inode != 0 && is_wanted(socket))?;
     if found.is_empty() {
-        return Ok(false);
+        return Ok(found);
     }
     for descriptor in std::fs::read_dir("/proc/self/fd")?.flatten() {
         let target = std::fs::read_link(descriptor.path()).unwrap_or_default();
         found.retain(|socket| *target.as_os_str() != *format!("socket:[{}]", socket.inode));
     }
-    // This process may have closed one of its own meanwhile.
-    Ok(!list(&netlink, |socket| found.contains(socket))?.is_empty())
+    Ok(found)
 }
 
 fn list(

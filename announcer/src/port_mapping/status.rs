@@ -1,9 +1,9 @@
 //! The table of port mappings in `kube-vip status`.
 
-use announcer_core::port_mapping::plan::PortMappingStatus;
-use announcer_core::status::ServiceStatus;
 use shared::cli::format_table;
 use std::net::SocketAddr;
+use types::node_status::ServiceStatus;
+use types::node_status::features::PortMappingStatus;
 
 /// Returns the table; `None` if there are no port mappings.
 pub(crate) fn render(services: &[ServiceStatus]) -> Option<String> {

@@ -2,9 +2,9 @@
 
 use announcer_core::model::hello::{GroupId, GroupName};
 use announcer_core::model::recorded_owners::{GroupHolder, RecordedOwners};
-use announcer_core::raft::RaftStatus;
-use announcer_core::status::{Status, VipGroupStatus};
 use shared::cli::format_table;
+use types::node_status::features::RaftStatus;
+use types::node_status::{Status, VipGroupStatus};
 
 /// Adds the recorded owner of each VIP, if there are several.
 pub(super) fn add_recorded_owners(status: &mut Status, records: Option<&RecordedOwners>) {

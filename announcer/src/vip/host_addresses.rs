@@ -59,7 +59,7 @@ impl HostAddresses {
 fn our_address(address: &InterfaceAddress) -> HostAddress {
     let InterfaceAddress { interface, ip, prefix_len, .. } = address.clone();
     let owner = AddressOwner::ThisProgram;
-    HostAddress { interface, ip, prefix_len, owner, is_temporary: false }
+    HostAddress { interface, ip, prefix_len, owner, is_temporary: false, is_permanent: false }
 }
 
 #[cfg(test)]

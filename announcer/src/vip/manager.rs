@@ -575,7 +575,8 @@ impl VipManager {
         if !self.host.network().is_synced() {
             return;
         }
-        // Before the ownership: an address that is no longer inherited may have become owned.
+        // Read the inherited addresses before the ownership: an address that is no longer inherited may have
+        // become owned.
         self.inherited.clone_from(&self.inherited_rx.borrow_and_update());
         if self.shutting_down && !self.tables.can_restart {
             self.inherited.clear();
@@ -617,7 +618,8 @@ impl VipManager {
         self.address_order.keep_connections(&ahead).await;
         let started_at = Instant::now();
         for (lifetime, batch) in self.batches_by_lifetime(ahead) {
-            // Thousands take seconds. Takeovers and renewals come first; the next round goes on.
+            // Moving thousands of addresses takes seconds. Takeovers and renewals come first; the next round
+            // moves the rest.
             if !self.may_renew() || started_at.elapsed() >= ROUND_INTERVAL / 2 {
                 return;
             }
@@ -628,7 +630,7 @@ impl VipManager {
                     "moving VIPs behind the address of the host timed out, retrying"
                 );
             };
-            // One that has failed is missing now, and is added like any other.
+            // An address whose move has failed is missing now, and is added again like any other.
             self.log_errors(&errors);
             for address in &batch {
                 self.address_order.forget(address);
@@ -803,13 +805,13 @@ impl VipManager {
     async fn reset_connections(&self, removes: &[InterfaceAddress]) {
         let mut addresses = BTreeSet::new();
         for address in removes {
-            // A node that is cut off reaches no client, and may get the address back with its connections.
-            let is_cut_off = self
+            let Ok(vip) = Vip::new(address.ip) else { continue };
+            let may_come_back = self
                 .ownership_rx
                 .borrow()
-                .get(&address.interface)
-                .is_some_and(|owned| !owned.settled);
-            if self.is_control_plane(address.ip) && !is_cut_off {
+                .values()
+                .any(|owned| owned.without_successor.contains(&vip));
+            if self.is_control_plane(address.ip) && !may_come_back {
                 addresses.insert(address.ip);
             }
         }
@@ -872,7 +874,8 @@ impl VipManager {
             if self.add_batch(addresses).await.is_err() {
                 return tracing::warn!("adding VIPs timed out, retrying");
             }
-            // Thousands take seconds: the first may have come before their fence, with a short lifetime.
+            // Adding thousands of addresses takes seconds. The first ones may have been added before their
+            // fence was installed, and so with a short lifetime.
             if self.tables_rx.has_changed().unwrap_or(false) {
                 self.take_tables();
                 self.needs_sync = true;
@@ -882,7 +885,8 @@ impl VipManager {
                 self.renew_lifetimes(ownership).await;
             }
             self.config.heartbeat.beat();
-            // While their queue is full the link monitor waits, and its socket overruns.
+            // Drain the events of the link monitor: while their queue is full it waits, and its netlink
+            // socket overruns.
             self.needs_sync |= self.apply_queued_events();
             if self.ownership_rx.has_changed().unwrap_or(true) {
                 // The remaining addresses may not be owned any more, and the added ones must not be announced.

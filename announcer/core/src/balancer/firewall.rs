@@ -2,6 +2,7 @@
 
 use crate::balancer::Frontend;
 use std::time::Duration;
+use types::node_status::problem::{NodeProblem, ProblemKind};
 use types::state_machine::Time;
 
 /// Attempts that have to be dropped in a row. A client sends three within three seconds.
@@ -45,10 +46,13 @@ impl DropDetector {
 
 /// Describes the problem of a blocked load balancer.
 #[must_use]
-pub fn blocked_port_message(frontend: Frontend) -> String {
-    format!(
-        "the firewall of this host drops its connections: allow the port, as with \"ufw allow {frontend}\" or \
-         \"firewall-cmd --add-port {frontend}\""
+pub fn blocked_port_problem(frontend: Frontend) -> NodeProblem {
+    NodeProblem::with_remedy(
+        ProblemKind::Firewall,
+        "the firewall of this host drops its connections",
+        format!(
+            "allow the port, as with \"ufw allow {frontend}\" or \"firewall-cmd --add-port {frontend}\""
+        ),
     )
 }
 

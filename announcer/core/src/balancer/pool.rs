@@ -5,15 +5,14 @@ mod passive;
 
 pub use passive::FlowOutcome;
 
-use crate::balancer::{
-    Algorithm, BackendRole, BackendState, BackendStatus, CheckKind, LoadBalancerConfig,
-};
+use crate::balancer::{Algorithm, BackendRole, CheckKind, LoadBalancerConfig};
 use passive::PassiveHealth;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use types::hash::hash64;
+use types::node_status::features::{BackendState, BackendStatus};
 use types::state_machine::Time;
 
 /// Time after a failed connection in which a backend is only used if there is no other. Without it a dead backend, which
@@ -413,7 +412,7 @@ impl BackendPool {
         let weights: u64 = serving.map(|other| u64::from(other.weight)).sum();
         let is_in_use = backend.is_usable() && !backend.passive.is_down() && backend.tier <= tier;
         if is_in_use && self.config.algorithm == Algorithm::Source {
-            // Its clients would come back to it.
+            // With source hashing, the clients of closed connections would come back to the same backend.
             return Some(total);
         }
         let weight = if is_in_use { u64::from(backend.weight) } else { 0 };

@@ -24,8 +24,8 @@
 //! Until it is up, a session sends one packet per second; changes are sent immediately.
 
 use crate::bfd::packet::{BfdPacket, BfdState, Diagnostic, Discriminator, PollFlag};
-use crate::model::bgp_peer::Bfd;
 use std::time::Duration;
+use types::bgp::peer_options::Bfd;
 use types::hash::hash64;
 use types::state_machine::{StateMachine, Time};
 

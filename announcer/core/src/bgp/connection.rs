@@ -10,11 +10,12 @@ use crate::bgp::open::{Capability, ForwardingState, GracefulRestart, Open, encod
 use crate::bgp::session_status::{CloseReason, SessionParams, SessionState};
 use crate::bgp::update::decode::ReceivedUpdate;
 use crate::bgp::update::encode::LocalAddresses;
-use crate::model::bgp_peer::{BgpRole, RouterId};
+use crate::model::bgp_peer::RouterId;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use types::address::Family;
+use types::bgp::peer_options::BgpRole;
 use types::state_machine::Time;
 
 /// Timeout for the peer's OPEN. A router that has just started may be busy with other peers.
@@ -246,7 +247,8 @@ impl PeerFsm {
                 self.on_established(now, connection)
             }
             (ConnectionState::Established(established), BgpMessage::Keepalive) => {
-                // Some routers send a second one as soon as the session is established.
+                // Some routers send a second KEEPALIVE as soon as the session is established. That one does
+                // not count.
                 established.has_got_keepalive |=
                     now.since(established.since) >= Duration::from_secs(1);
             }

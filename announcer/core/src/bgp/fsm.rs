@@ -672,14 +672,12 @@ impl PeerFsm {
 /// Returns whether the end of a connection in `state` shows that the peer does not work with [`DEFAULT_HOLD_TIME`].
 fn needs_longer_hold_time(state: &ConnectionState, reason: &CloseReason) -> bool {
     match (reason, state) {
-        (CloseReason::NotificationReceived(received), _) => {
-            received.error_code == ErrorCode::UNACCEPTABLE_HOLD_TIME
-        }
-        // Some routers accept it, and keep the keepalive interval of their configuration. Then not even the first one is in time.
+        // Some routers accept our hold time, but keep the keepalive interval of their configuration. Then not
+        // even their first periodic KEEPALIVE arrives in time.
         (CloseReason::NotificationSent(sent), ConnectionState::Established(session)) => {
             sent.error_code == ErrorCode::HOLD_TIMER_EXPIRED && !session.has_got_keepalive
         }
-        _ => false,
+        _ => reason.is_refused_hold_time(),
     }
 }
 

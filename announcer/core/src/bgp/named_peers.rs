@@ -4,10 +4,7 @@ use crate::bgp::peers::LocalAddresses;
 use crate::bgp::pool_rules::needed_peers;
 use crate::bgp::routes::{AdvertisedRoutes, Routes};
 use crate::model::affected::Affected;
-use crate::model::bgp_peer::{
-    BGP_PORT, Bfd, BgpRole, MULTIHOP_DISTANCE, NextHopMode, PeerConfig, PeerDistance, PeerName,
-    PeerOptions, PeerSpec, RouterId, UpdateSource,
-};
+use crate::model::bgp_peer::{NextHopMode, PeerConfig, PeerName, PeerSpec, RouterId, UpdateSource};
 use crate::model::candidates::selects_this_node;
 use crate::model::config::{BgpDefaults, Config, RouterIdSource};
 use crate::model::interface::InterfaceName;
@@ -15,7 +12,7 @@ use crate::model::state::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use types::bgp::Password;
-use types::pools::{NamedPeer, PeerAddress, PeerRole, PeerSource};
+use types::pools::{NamedPeer, PeerAddress, PeerSource};
 
 /// The password in each file, or why there is none, by the name of the file.
 pub type PasswordFiles = BTreeMap<String, Result<Password, String>>;
@@ -168,7 +165,7 @@ fn session_without_password(
             let (interface, gateway) = default_gateway(&local.source, state).ok_or(
                 "session not started: no default gateway found; add a default route, or give the peer an IP address",
             )?;
-            // The kernel cannot tell which link such an address is on.
+            // The kernel cannot tell which interface a link-local address is on.
             if matches!(gateway, IpAddr::V6(ip) if ip.is_unicast_link_local()) {
                 local.source.interface = Some(interface.0);
             }
@@ -180,7 +177,7 @@ fn session_without_password(
     } else {
         NextHopMode::Explicit(peer.next_hops.iter().copied().collect())
     };
-    let spec = PeerSpec { name, options: peer_options(peer), next_hops };
+    let spec = PeerSpec { name, options: peer.options.clone(), next_hops };
     let addresses = LocalAddresses::new(state);
     let router_id =
         addresses.router_id(&local.router_id, config).map_err(|error| error.to_string())?;
@@ -218,33 +215,5 @@ fn local_settings(peer: &NamedPeer, defaults: &BgpDefaults) -> BgpDefaults {
         source,
         hold_time: peer.hold_time.or(defaults.hold_time),
         keepalive: peer.keepalive.unwrap_or(defaults.keepalive),
-    }
-}
-
-fn peer_options(peer: &NamedPeer) -> PeerOptions {
-    let distance = match peer.ttl_security {
-        Some(hops) => PeerDistance::TtlSecurity(hops),
-        None if peer.multihop => MULTIHOP_DISTANCE,
-        None => PeerDistance::Direct,
-    };
-    let role = match peer.role {
-        Some(PeerRole::Customer) => Some(BgpRole::CUSTOMER),
-        Some(PeerRole::RouteServerClient) => Some(BgpRole::ROUTE_SERVER_CLIENT),
-        None => None,
-    };
-    let bfd = peer.bfd.as_ref().map(|bfd| Bfd {
-        transmit: bfd.transmit,
-        receive: bfd.receive,
-        multiplier: bfd.multiplier,
-    });
-    PeerOptions {
-        port: peer.port.unwrap_or(BGP_PORT),
-        peer_as: peer.peer_as,
-        password: None,
-        distance,
-        bfd,
-        graceful_notification: peer.graceful_notification,
-        role,
-        attributes: peer.attributes.clone(),
     }
 }

@@ -12,13 +12,12 @@
 //! Clouds with one annotation set per peer write `bgp-peers-0-` before each name, then `bgp-peers-1-` and so on. Values
 //! missing in a set are those of the first.
 
-use crate::model::bgp_peer::{
-    MULTIHOP_DISTANCE, NextHopMode, NodePeers, PeerDistance, PeerName, PeerOptions, PeerSpec,
-};
+use crate::model::bgp_peer::{NextHopMode, NodePeers, PeerName, PeerSpec};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use types::bgp::peer_options::{MULTIHOP_DISTANCE, PeerDistance, PeerOptions};
 use types::bgp::{AsNumber, Password};
 
 /// Maximum number of annotation sets.

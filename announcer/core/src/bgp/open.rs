@@ -2,12 +2,13 @@
 
 use crate::bgp::message::{self, MessageError, MessageType, SAFI_UNICAST};
 use crate::bgp::notification::ErrorCode;
-use crate::model::bgp_peer::{BgpRole, RouterId};
+use crate::model::bgp_peer::RouterId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 use types::address::Family;
 use types::bgp::AsNumber;
+use types::bgp::peer_options::BgpRole;
 
 /// OPEN message (RFC 4271 section 4.2) with its capabilities (RFC 5492).
 ///
@@ -132,7 +133,7 @@ fn malformed_open() -> MessageError {
 /// Returns the concatenated capabilities of all `parameters`, which begin with their length.
 fn extract_capabilities(parameters: &[u8]) -> Result<Vec<u8>, MessageError> {
     let (length, mut rest, extended) = match parameters {
-        // The first length has no meaning then (RFC 9072 section 2).
+        // With extended parameters, the one-byte length has no meaning (RFC 9072 section 2).
         [1..=u8::MAX, EXTENDED_PARAMETERS, high, low, rest @ ..] => {
             (u16::from_be_bytes([*high, *low]).into(), rest, true)
         }

@@ -87,7 +87,8 @@ impl KnownSessions {
 
     pub(crate) fn set_confirmed_nodes(&mut self, nodes: BTreeSet<NodeName>) -> Affected {
         let own = self.own.as_deref().unwrap_or_default();
-        // Only then do other nodes count. Elsewhere a failover must not plan all Services again.
+        // The sessions of other nodes matter only while this node lacks one. Otherwise a failover must not
+        // cause all Services to be planned again.
         let lacks_session = own.iter().any(|session| session.delivery.is_none())
             || (own.is_empty() && self.expects_peers);
         Affected::by_replacing(&mut self.confirmed_nodes, nodes, |_, _| {
@@ -97,6 +98,12 @@ impl KnownSessions {
 
     pub(crate) fn set_nodes_without_session(&mut self, nodes: BTreeSet<NodeName>) -> Affected {
         Affected::by_replacing(&mut self.nodes_without_session, nodes, |_, _| Affected::Everything)
+    }
+
+    /// Returns whether the other `node` lacks a session, while this one has all of its own.
+    pub(crate) fn is_missing_only_on(&self, node: &NodeName) -> bool {
+        self.nodes_without_session.contains(node)
+            && self.own.iter().flatten().all(|session| session.delivery.is_some())
     }
 
     /// Returns whether there are routers, and all of them keep our routes while this process restarts.

@@ -3,6 +3,7 @@
 //! If healthier nodes serve the same VIP, its route is first advertised with GRACEFUL_SHUTDOWN (RFC 8326), so that routers with
 //! another path switch over; the planner withdraws it afterwards.
 
+use crate::bgp::aggregates::{self, Aggregates, Servers};
 use crate::bgp::named_peers::NamedPeers;
 use crate::bgp::pool_rules;
 use crate::model::bgp_peer::PeerConfig;
@@ -17,7 +18,6 @@ use std::sync::Arc;
 use types::address::{Family, Vip};
 use types::bgp::Attributes;
 use types::bgp::community::Community;
-use types::kubernetes::TrafficPolicy;
 use types::placement::known_pools::AnnouncedPool;
 use types::pools::{PoolAnnouncement, Recipients};
 use types::reason::Reason;
@@ -53,6 +53,8 @@ struct PlannedRoute {
     prefix: IpNet,
     /// The VIP alone is advertised beside an aggregate, which also leads to nodes that do not serve it.
     needs_host_route: bool,
+    /// Set only inside an aggregate.
+    servers: Servers,
     attributes: Attributes,
     /// Namespace of its Services; `None` for the control plane.
     namespace: Option<Arc<str>>,
@@ -71,7 +73,15 @@ impl PlannedRoute {
     fn merge_same_vip(&mut self, other: &Self) {
         self.attributes = std::mem::take(&mut self.attributes).with_defaults(&other.attributes);
         self.draining &= other.draining;
-        self.needs_host_route |= other.needs_host_route;
+    }
+
+    /// Merges another Service with the same VIP. A node serves the VIP only if it serves both.
+    fn add_service(&mut self, other: &Self) {
+        self.merge_same_vip(other);
+        self.servers = match (self.servers.take(), &other.servers) {
+            (Some(ours), Some(theirs)) => Some(Arc::new(&*ours & &**theirs)),
+            (ours, theirs) => ours.or_else(|| theirs.clone()),
+        };
     }
 
     /// Merges the attributes of another VIP with the same prefix. A changed next hop and BLACKHOLE apply only if both
@@ -114,6 +124,7 @@ impl PlannedRoute {
 #[derive(Debug, Default)]
 pub(crate) struct ServiceRoutes {
     tables: BTreeMap<Recipients, RouteTable>,
+    aggregates: Aggregates,
 }
 
 impl ServiceRoutes {
@@ -126,15 +137,31 @@ impl ServiceRoutes {
         config: &Config,
     ) {
         let mut new: BTreeMap<Recipients, BTreeMap<Vip, PlannedRoute>> = BTreeMap::new();
+        self.aggregates.remove(vips);
         for eligible in announced.iter().filter(|eligible| eligible.announcement().bgp) {
             for recipients in pool_rules::recipients(pool_of(eligible), config) {
                 let routes = new.entry(recipients.clone()).or_default();
-                add_routes(routes, eligible, &recipients, state, config);
+                add_routes(routes, &mut self.aggregates, eligible, &recipients, state, config);
                 self.tables.entry(recipients).or_default();
             }
         }
+        let changed = self.aggregates.finish(state, config);
         for (recipients, table) in &mut self.tables {
-            table.replace(vips, new.remove(recipients).unwrap_or_default());
+            let mut routes = new.remove(recipients).unwrap_or_default();
+            // The other addresses of these aggregates may gain or lose their host route.
+            for prefix in &changed {
+                let others = table.by_vip.iter().filter(|(vip, route)| {
+                    route.servers.is_some() && prefix.contains(&vip.ip()) && !vips.contains(vip)
+                });
+                for (vip, route) in others {
+                    routes.entry(*vip).or_insert_with(|| route.clone());
+                }
+            }
+            for (vip, route) in &mut routes {
+                route.needs_host_route =
+                    self.aggregates.needs_host_route(*vip, route.prefix, &route.servers);
+            }
+            table.replace(vips, routes);
         }
         self.tables.retain(|_, table| !table.by_vip.is_empty());
     }
@@ -178,9 +205,11 @@ fn pool_of<'a>(eligible: &'a EligibleService<'_>) -> Option<&'a PoolAnnouncement
     eligible.announcement().pool.as_ref().map(|pool| &pool.announcement)
 }
 
-/// Adds the addresses of `eligible` that this node serves to the `routes` for `recipients`.
+/// Adds the addresses of `eligible` that this node serves to the `routes` for `recipients`, and all its
+/// addresses to their `aggregates`.
 fn add_routes(
     routes: &mut BTreeMap<Vip, PlannedRoute>,
+    aggregates: &mut Aggregates,
     eligible: &EligibleService<'_>,
     recipients: &Recipients,
     state: &State,
@@ -188,17 +217,29 @@ fn add_routes(
 ) {
     let pool = eligible.announcement().pool.as_deref();
     let annotations = eligible.service.options.bgp_attributes.as_deref();
-    for vip in eligible.own_vips().filter(|vip| eligible.is_routed_here(*vip, state, config)) {
+    for vip in eligible.own_vips() {
+        let prefix = advertised_prefix(vip, pool, recipients, config);
+        let is_aggregated = prefix != IpNet::from(vip.ip());
+        if is_aggregated {
+            aggregates.add(prefix, vip, eligible);
+        }
+        if !eligible.is_routed_here(vip, state, config) {
+            continue;
+        }
         let requested = annotations.map(|annotations| annotations.for_family(vip.family()));
         let route = PlannedRoute {
-            prefix: advertised_prefix(vip, pool, recipients, config),
-            needs_host_route: eligible.service.traffic_policy == TrafficPolicy::Local
-                || state.cluster.places_for_egress(eligible.service),
+            prefix,
+            needs_host_route: false,
+            servers: if is_aggregated {
+                aggregates::servers(eligible, state, config)
+            } else {
+                None
+            },
             attributes: pool_rules::attributes(pool_of(eligible), requested.unwrap_or_default()),
             namespace: Some(Arc::clone(&eligible.service.key.namespace)),
             draining: eligible.should_drain(vip, state),
         };
-        routes.entry(vip).and_modify(|known| known.merge_same_vip(&route)).or_insert(route);
+        routes.entry(vip).and_modify(|known| known.add_service(&route)).or_insert(route);
     }
 }
 
@@ -230,7 +271,7 @@ impl RouteTable {
     fn replace(&mut self, vips: &BTreeSet<Vip>, new: BTreeMap<Vip, PlannedRoute>) {
         let mut prefixes: BTreeSet<IpNet> =
             new.iter().flat_map(|(vip, route)| route.prefixes(*vip)).collect();
-        for vip in vips {
+        for vip in vips.iter().chain(new.keys()) {
             if let Some(old) = self.by_vip.remove(vip) {
                 prefixes.extend(old.prefixes(*vip));
             }

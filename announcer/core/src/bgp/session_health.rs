@@ -2,8 +2,55 @@
 
 use crate::bgp::named_peers::NamedPeers;
 use crate::model::bgp_peer::PeerName;
-use crate::model::needs::PEER_NOTE_PREFIX;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use types::node_status::problem::{NodeProblem, ProblemKind};
+
+/// Why a new process is not ready while it lacks a session. A rollout would otherwise take the next node
+/// out while this one has no routes yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FirstSessionWait {
+    /// A session is not established yet.
+    Connecting,
+    /// A router has refused the hold time, and may refuse this node for a while because of that.
+    HoldTimeRefused,
+}
+
+impl FirstSessionWait {
+    /// Returns `None` if no session is `missing`. The peers in `refusing` have refused the hold time.
+    #[must_use]
+    pub fn new(missing: &BTreeSet<PeerName>, refusing: &BTreeSet<PeerName>) -> Option<Self> {
+        if missing.is_empty() {
+            None
+        } else if missing.is_disjoint(refusing) {
+            Some(Self::Connecting)
+        } else {
+            Some(Self::HoldTimeRefused)
+        }
+    }
+
+    /// Returns the time after which the process is ready without the session.
+    #[must_use]
+    pub const fn limit(self) -> Duration {
+        match self {
+            // Three attempts. Routers often peer with only some nodes, and the others must not hold up a rollout.
+            Self::Connecting => Duration::from_secs(5),
+            // BIRD refuses a node for one to five minutes after an error.
+            Self::HoldTimeRefused => Duration::from_mins(6),
+        }
+    }
+
+    /// Returns the text for `/readyz`.
+    #[must_use]
+    pub const fn reason(self) -> &'static str {
+        match self {
+            Self::Connecting => "not all are established yet",
+            Self::HoldTimeRefused => {
+                "a router has refused the hold time, so set hold-time or bgp_hold_time to its minimum"
+            }
+        }
+    }
+}
 
 /// The sessions that this node should have with peers of the ConfigMap.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -51,14 +98,20 @@ impl WantedSessions {
 
     /// Returns a note for the status about each key with a problem or without a session.
     #[must_use]
-    pub fn notes(&self, established: &BTreeSet<PeerName>) -> Vec<String> {
+    pub fn notes(&self, established: &BTreeSet<PeerName>) -> Vec<NodeProblem> {
         let mut notes = Vec::new();
         for (name, problem) in &self.problems {
-            notes.push(format!("{PEER_NOTE_PREFIX}{name}: {problem}"));
+            notes.push(NodeProblem::new(
+                ProblemKind::BgpPeer,
+                format!("BGP peer {name}: {problem}"),
+            ));
         }
         for (peer, name) in &self.names {
             if !established.contains(peer) {
-                notes.push(format!("{PEER_NOTE_PREFIX}{name}: no session with {peer}"));
+                notes.push(NodeProblem::new(
+                    ProblemKind::BgpPeer,
+                    format!("BGP peer {name}: no session with {peer}"),
+                ));
             }
         }
         notes
@@ -108,6 +161,20 @@ mod tests {
     }
 
     #[test]
+    fn only_a_missing_router_that_refused_the_hold_time_is_awaited_for_long() {
+        let refusing = session_with(1);
+        assert_eq!(FirstSessionWait::new(&BTreeSet::new(), &refusing), None);
+        assert_eq!(
+            FirstSessionWait::new(&session_with(2), &refusing),
+            Some(FirstSessionWait::Connecting)
+        );
+        assert_eq!(
+            FirstSessionWait::new(&session_with(1), &refusing),
+            Some(FirstSessionWait::HoldTimeRefused)
+        );
+    }
+
+    #[test]
     fn session_of_a_key_does_not_count_for_the_settings() {
         assert_eq!(wanted("announce: bgp").count_of_settings(&session_with(1)), 0);
         assert_eq!(wanted("announce: bgp").count_of_settings(&session_with(9)), 1);
@@ -117,7 +184,7 @@ mod tests {
     fn each_key_without_a_session_has_a_note() {
         let notes = wanted("announce: bgp").notes(&session_with(1));
         assert_eq!(notes.len(), 2, "{notes:?}");
-        assert!(notes[0].starts_with("BGP peer c: session not started"), "{notes:?}");
-        assert_eq!(notes[1], "BGP peer b: no session with 192.0.2.2");
+        assert!(notes[0].cause.starts_with("BGP peer c: session not started"), "{notes:?}");
+        assert_eq!(notes[1].cause, "BGP peer b: no session with 192.0.2.2");
     }
 }

@@ -119,6 +119,12 @@ impl CloseReason {
         }
     }
 
+    /// Returns whether the peer wants a longer hold time.
+    #[must_use]
+    pub fn is_refused_hold_time(&self) -> bool {
+        matches!(self, Self::NotificationReceived(received) if received.error_code == ErrorCode::UNACCEPTABLE_HOLD_TIME)
+    }
+
     /// Returns whether one end has rejected the OPEN of the other.
     pub(super) fn is_open_error(&self) -> bool {
         self.error_code().is_some_and(|error| error.code == ErrorCode::BAD_PEER_AS.code)
@@ -173,7 +179,8 @@ impl PeerFsm {
         let session = self.established_session()?;
         let params = session.negotiated_session.params();
         let mut unsent = session.adj_rib_out.not_advertised().clone();
-        // `families` says so, and does not change with each Service.
+        // Leave out the routes of a family that the session lacks. `families` already tells that, and does
+        // not change with each Service.
         unsent.retain(|_, reason| *reason != NotAdvertisedReason::Family);
         Some(Delivery {
             peer: self.settings.peer.name.clone(),

@@ -8,12 +8,11 @@
 
 use crate::cloud::CloudApi;
 use crate::cloud::metal::MetalNode;
-use crate::model::bgp_peer::{
-    MULTIHOP_DISTANCE, NextHopMode, NodePeers, PeerDistance, PeerName, PeerOptions, PeerSpec,
-};
+use crate::model::bgp_peer::{NextHopMode, NodePeers, PeerName, PeerSpec};
 use serde_json::Value;
 use std::time::Duration;
 use types::backoff::Backoff;
+use types::bgp::peer_options::{MULTIHOP_DISTANCE, PeerDistance, PeerOptions};
 use types::bgp::{AsNumber, Password};
 use types::cloud_request::{Failure, Reply, Request, text_at};
 use types::metal::{BgpNeighbor, id_of};

@@ -3,7 +3,6 @@
 use crate::dhcp::record::DhcpLeaseRecord;
 use crate::model::problems::ServiceWarning;
 use ipnet::IpNet;
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -174,27 +173,6 @@ pub enum LeaseProblem {
     /// No server gives or renews an address that can be used.
     #[error("{0}")]
     Waiting(String),
-}
-
-/// DHCP lease of one address.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct DhcpLeaseStatus {
-    /// Its Services, as `namespace/name`; none for the control plane.
-    pub services: Vec<String>,
-    /// Address family.
-    pub family: Family,
-    /// Its hardware address, unless it uses that of the node.
-    pub mac: Option<String>,
-    /// What the server knows it by, in hexadecimal: the client identifier or the DUID. `None`: its hardware address.
-    #[serde(default)]
-    pub client_id: Option<String>,
-    /// The leased address.
-    pub address: Option<IpAddr>,
-    /// End of the lease in Unix seconds.
-    pub expires_at: Option<u64>,
-    /// What is wrong; only the node that holds the lease knows.
-    pub problem: Option<String>,
 }
 
 impl LeaseProblem {

@@ -2,9 +2,7 @@
 //! every lease that has no address yet; on an interface that Services request, a group without addresses stands in for that one.
 
 use crate::dhcp::client_id;
-use crate::dhcp::plan::{
-    ClientSpec, DhcpLeaseStatus, DhcpPlan, LeaseProblem, ParentInterface, WantedLease,
-};
+use crate::dhcp::plan::{ClientSpec, DhcpPlan, LeaseProblem, ParentInterface, WantedLease};
 use crate::dhcp::services::DhcpServices;
 use crate::model::config::Config;
 use crate::model::eligible_service::Contribution;
@@ -20,6 +18,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
 use types::kubernetes::{Service, ServiceKey};
+use types::node_status::features::DhcpLeaseStatus;
+use types::node_status::problem::ServiceCause;
 
 /// A VIP group and its interface; `None` if this node has no interface for it.
 type Group = Option<(InterfaceName, GroupId)>;
@@ -175,7 +175,7 @@ pub(crate) fn missing_address(dhcp: &DhcpServices, service: &Service) -> Missing
         || "waiting for a DHCP lease: \"kubectl describe service\" shows problems".to_owned(),
         |problem| problem.to_string(),
     );
-    MissingAddress { label: "dhcp", explanation, warning, empties_status }
+    MissingAddress { label: ServiceCause::Dhcp, explanation, warning, empties_status }
 }
 
 /// Returns the leased VIPs, with the hardware addresses of their leases.

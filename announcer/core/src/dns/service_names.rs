@@ -22,6 +22,7 @@ use std::fmt;
 use types::address::{AddressRequest, AddressSource, Vip};
 use types::annotations::LOADBALANCER_IPS;
 use types::kubernetes::{Service, ServiceKey};
+use types::node_status::problem::ServiceCause;
 use types::reason::Reason;
 
 /// DNS names of all Services, and what they resolve to.
@@ -168,12 +169,13 @@ impl ServiceNames {
             None => unresolved.to_string(),
         };
         let (label, warning) = match unresolved.error {
-            Some(LookupError::InvalidVip(_)) => {
-                ("addressInvalid", ServiceWarning::AddressInvalid(unresolved.to_string()))
-            }
-            Some(_) => ("nameNotResolved", unresolved.warning()),
+            Some(LookupError::InvalidVip(_)) => (
+                ServiceCause::AddressInvalid,
+                ServiceWarning::AddressInvalid(unresolved.to_string()),
+            ),
+            Some(_) => (ServiceCause::NameNotResolved, unresolved.warning()),
             None => (
-                "nameNotResolved",
+                ServiceCause::NameNotResolved,
                 ServiceWarning::NoAddress(format!("{unresolved}: check the resolver of the nodes")),
             ),
         };
@@ -225,7 +227,8 @@ pub(crate) fn follows_status<'a>(
     let owned = || state.ownership.by_interface.values().flat_map(|owned| owned.groups.values());
     let owned_vips =
         LazyCell::new(move || BTreeSet::from_iter(owned().flat_map(|group| &group.vips).copied()));
-    // Unless each Service has a group of its own, another address may take it to that of any owner.
+    // Unless each Service has a group of its own, a new address may move a Service into the group of any
+    // owner.
     let may_get_any =
         config.ownership_mode != OwnershipMode::PerService && owned().next().is_some();
     move |service, requests| {

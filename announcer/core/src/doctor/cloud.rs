@@ -1,23 +1,13 @@
-//! The cloud: whether its API knows this node and the addresses, and what it has refused to the running process.
+//! The cloud: whether its API knows this node and the addresses.
 
 use super::{CloudFacts, Facts, Finding};
-use crate::cloud::{Observation, PROBLEM_NOTE_PREFIX};
+use crate::cloud::Observation;
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::text::short_list;
 
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     let mut findings: Vec<_> = facts.cloud.iter().flat_map(check_api).collect();
-    // A key that may only read passes everything that doctor asks itself.
-    let notes = facts.status.iter().flat_map(|status| &status.notes);
-    findings.extend(notes.filter(|note| note.starts_with(PROBLEM_NOTE_PREFIX)).map(|note| {
-        Finding::fails(
-            "cloud",
-            format!("kube-vip {note}"),
-            "clients do not reach this node at that address",
-            "check the permissions of the API key, the region of this server, or the notify command",
-        )
-    }));
     if facts.config.routed_by_cloud && facts.cloud.is_some() && !facts.hellos {
         findings.push(Finding::warning(
             "cloud",

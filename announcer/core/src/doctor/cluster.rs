@@ -1,11 +1,9 @@
 //! The cluster: API server, rights, this Node and Services.
 
 use super::{ApiFacts, Facts, Finding};
-use crate::model::problems::NotAnnouncedReason;
-use crate::status::candidates::CandidatesStatus;
-use std::collections::BTreeMap;
 use types::annotations::EXCLUDE_NODE_LABEL;
 use types::kubernetes::NodeHealth;
+use types::node_status::candidates::CandidatesStatus;
 use types::text::short_list;
 
 pub(super) fn findings(
@@ -128,26 +126,9 @@ fn candidates_finding(entry: &CandidatesStatus, facts: &Facts) -> Finding {
 
 /// Names the Services that no node announces although somebody wants them to be.
 fn check_services(facts: &Facts) -> Vec<Finding> {
-    // A missing interface is a finding of its own.
-    let left_out = [
-        NotAnnouncedReason::Ignored.label(),
-        NotAnnouncedReason::ForeignClass.label(),
-        NotAnnouncedReason::Deleting.label(),
-        "interface",
-    ];
-    let mut by_reason: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for service in facts.planner.service_report().services {
-        if let (Some(cause), Some(why)) = (service.cause, service.why)
-            && !left_out.contains(&cause.as_str())
-        {
-            by_reason.entry(why).or_default().push(service.service);
-        }
-    }
-    let findings = by_reason.into_iter().map(|(why, services)| {
-        let (problem, remedy) =
-            why.split_once(": ").unwrap_or((why.as_str(), "see \"kube-vip status\""));
-        let message = format!("not announced: {} ({problem})", short_list(services));
-        Finding::warning("service", message, "no node answers for their addresses", remedy)
-    });
-    findings.collect()
+    let by_problem = facts.planner.service_report().not_announced;
+    by_problem
+        .into_iter()
+        .map(|(problem, services)| super::reported::finding(problem, &short_list(services)))
+        .collect()
 }

@@ -2,13 +2,13 @@
 
 use super::{Facts, Finding};
 use crate::dsr::planning::unmet_requirement;
-use std::collections::{BTreeMap, BTreeSet};
-use types::annotations::{DSR, EXCLUDE_NODE_LABEL};
+use std::collections::BTreeSet;
+use types::annotations::DSR;
 use types::kubernetes::Protocol;
 use types::text::short_list;
 
-const CHECK: &str = "dsr";
-const EFFECT: &str = "some nodes with pods get no DSR traffic";
+pub(super) const CHECK: &str = "dsr";
+pub(super) const EFFECT: &str = "some nodes with pods get no DSR traffic";
 
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     if let Some(requirement) = unmet_requirement(&facts.config).filter(|_| facts.config.dsr) {
@@ -16,23 +16,7 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
         return vec![Finding::warning(CHECK, message, EFFECT, "change that, or remove svc_dsr")];
     }
     let addresses = facts.status.iter().flat_map(|status| &status.dsr);
-    let mut services_by_problem: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for address in addresses.clone() {
-        for problem in &address.problems {
-            services_by_problem.entry(problem).or_default().insert(&address.service);
-        }
-    }
-    let finding = |(problem, services): (&str, _)| {
-        let (cause, remedy) =
-            problem.split_once("; ").unwrap_or((problem, "see \"kube-vip status\" on that node"));
-        let message = format!("direct server return of {}: {cause}", short_list(services));
-        // Taking a node out of service is a choice, and kubeadm makes it for every control plane.
-        if cause.contains(EXCLUDE_NODE_LABEL) {
-            return Finding::ok(CHECK, message);
-        }
-        Finding::warning(CHECK, message, EFFECT, remedy)
-    };
-    let mut findings: Vec<_> = services_by_problem.into_iter().map(finding).collect();
+    let mut findings = Vec::new();
     let nodes = addresses.flat_map(|address| &address.shares).map(|share| &share.node);
     let nodes: BTreeSet<_> = nodes.collect();
     if !nodes.is_empty() {

@@ -6,10 +6,10 @@ use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
 use crate::model::problems::{NODE_ADDRESS_REMEDY, NodeError};
 use crate::model::state::State;
 use crate::planner::Plan;
-use crate::status::candidates::CandidatesStatus;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use types::address::{Family, Vip};
+use types::node_status::candidates::CandidatesStatus;
 use types::text::short_list;
 
 pub(super) fn findings(
@@ -27,9 +27,14 @@ pub(super) fn findings(
     });
     let mut findings: Vec<_> = warnings.collect();
     findings.extend(check_capabilities(facts, plan));
-    // These have findings of their own.
+    // The errors that are left out here have findings of their own.
     let errors = plan.node_errors.iter().filter(|error| {
-        !matches!(error, NodeError::NodeUnknown(_) | NodeError::VipIsNodeAddress(_))
+        !matches!(
+            error,
+            NodeError::NodeUnknown(_)
+                | NodeError::VipIsNodeAddress(_)
+                | NodeError::ForeignControlPlaneAddress(..)
+        )
     });
     findings.extend(errors.map(node_error_finding));
     let state = &facts.planner.state().common;
@@ -87,6 +92,7 @@ fn check_capabilities(facts: &Facts, plan: &Plan) -> Option<Finding> {
 
 fn node_error_finding(error: &NodeError) -> Finding {
     let remedy = match error {
+        NodeError::ForeignControlPlaneAddress(..) => "remove the address".to_owned(),
         NodeError::RequestedInterfaceUnusable(cause) => node_error_finding(cause).remedy,
         NodeError::TenantPoolsMissing(_) => {
             "name the ConfigMap that the cloud provider reads, and give each namespace a pool there"

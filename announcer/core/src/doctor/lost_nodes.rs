@@ -1,7 +1,7 @@
 //! Lost nodes: what the running process reports.
 
 use super::{Facts, Finding};
-use crate::lost_nodes::report::LostNodesStatus;
+use types::node_status::features::LostNodesStatus;
 use types::text::short_list;
 
 const CHECK: &str = "lostNodes";
@@ -17,21 +17,25 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
+pub(super) fn redirect_warning(cause: &str, remedy: &str) -> Finding {
+    let effect = "the ingress controller connects to the pods of a lost node until Kubernetes notices the loss";
+    Finding::warning(
+        REDIRECT_CHECK,
+        format!("svc_avoid_lost_backends has no effect: {cause}"),
+        effect,
+        remedy,
+    )
+}
+
 fn of_redirects(status: &LostNodesStatus) -> Vec<Finding> {
     let Some(redirects) = &status.redirects else { return Vec::new() };
-    let effect = "the ingress controller connects to the pods of a lost node until Kubernetes notices the loss";
-    let warning = |cause: &str, remedy: &str| {
-        let message = format!("svc_avoid_lost_backends has no effect: {cause}");
-        Finding::warning(REDIRECT_CHECK, message, effect, remedy)
-    };
     if let Some(reason) = &status.off {
-        return vec![warning(reason, "change that, or give the controller retries instead")];
+        return vec![redirect_warning(
+            reason,
+            "change that, or give the controller retries instead",
+        )];
     }
     let mut findings = Vec::new();
-    for problem in &redirects.problems {
-        let (cause, remedy) = problem.rsplit_once("; ").unwrap_or((problem, "see the log"));
-        findings.push(warning(cause, remedy));
-    }
     if !redirects.controller_pods.is_empty() {
         let pods = short_list(&redirects.controller_pods);
         let message =
@@ -85,20 +89,6 @@ fn of_status(status: &LostNodesStatus) -> Vec<Finding> {
 mod tests {
     use super::*;
     use crate::doctor::Level;
-    use crate::lost_nodes::report::RedirectStatus;
-
-    #[test]
-    fn setting_for_controllers_without_effect_is_a_warning() {
-        let problems = vec!["Cilium takes the packets; give it retries".to_owned()];
-        let redirects = Some(RedirectStatus { problems, ..Default::default() });
-        let mut status = LostNodesStatus { redirects, ..Default::default() };
-        for cause in ["Cilium takes the packets", "no proxy"] {
-            let findings = of_redirects(&status);
-            assert_eq!((findings.len(), findings[0].level), (1, Level::Warning));
-            assert!(findings[0].message.ends_with(cause), "{findings:?}");
-            status.off = Some("no proxy".to_owned());
-        }
-    }
 
     #[test]
     fn being_off_is_no_fault_and_an_uncovered_node_is() {

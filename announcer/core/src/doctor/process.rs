@@ -1,31 +1,13 @@
-//! The process on this host: whether it runs, and what it reports of its checks, load balancers and raft peers.
+//! The process on this host: whether it runs, and what it reports of its load balancers and raft peers.
 
 use super::{Facts, Finding, ProcessState};
-use crate::balancer::{Frontend, LoadBalancerStatus, firewall};
-use crate::model::needs::{FAILED_CHECK_PREFIX, PEER_NOTE_PREFIX};
-use crate::raft::RaftStatus;
+use crate::balancer::Frontend;
+use types::node_status::features::{LoadBalancerStatus, RaftStatus};
 use types::text::short_list;
 
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     let mut findings = vec![check_process(facts)];
     if let Some(status) = &facts.status {
-        let failed = status.notes.iter().filter(|note| note.starts_with(FAILED_CHECK_PREFIX));
-        findings.extend(failed.map(|note| {
-            Finding::warning(
-                "health",
-                note.as_str(),
-                "this node leaves addresses to nodes on which the check passes",
-                "check that this component runs and that kube-vip can reach it; see the log of kube-vip",
-            )
-        }));
-        for note in status.notes.iter().filter(|note| note.starts_with(PEER_NOTE_PREFIX)) {
-            findings.push(Finding::warning(
-                "health",
-                note.as_str(),
-                "without a session, this peer gets no routes from this node",
-                "see the finding \"bgp\", or \"kube-vip bgp\"",
-            ));
-        }
         findings.extend(status.load_balancers.iter().flat_map(check_load_balancer));
         findings.extend(status.raft.as_ref().map(check_raft));
     }
@@ -74,24 +56,7 @@ fn check_process(facts: &Facts) -> Finding {
 
 fn check_load_balancer(status: &LoadBalancerStatus) -> Vec<Finding> {
     let frontend = Frontend { protocol: status.protocol, port: status.port };
-    let problems = status.problems.iter().map(|problem| {
-        let message = |text| format!("load balancer {frontend}: {text}");
-        match problem
-            .split_once(": ")
-            .filter(|_| *problem == firewall::blocked_port_message(frontend))
-        {
-            Some((cause, remedy)) => {
-                Finding::fails("firewall", message(cause), "clients of the VIP time out", remedy)
-            }
-            None => Finding::warning(
-                "loadBalancer",
-                message(problem),
-                "a part of the load balancer's configuration is not in effect",
-                "see \"kube-vip status\" and the log",
-            ),
-        }
-    });
-    let mut findings: Vec<_> = problems.collect();
+    let mut findings = Vec::new();
     if !status.accepting {
         findings.push(Finding::warning(
             "loadBalancer",
@@ -99,7 +64,7 @@ fn check_load_balancer(status: &LoadBalancerStatus) -> Vec<Finding> {
             "clients are refused, or reach only the server on this host",
             "\"kube-vip status\" shows why each backend is down; their firewalls have to admit this host",
         ));
-    } else if findings.is_empty() {
+    } else if status.problems.is_empty() {
         findings.push(Finding::ok(
             "loadBalancer",
             format!("load balancer {frontend} takes connections"),

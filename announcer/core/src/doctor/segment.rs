@@ -5,11 +5,11 @@ use crate::model::hello::Sender;
 use crate::model::interface::InterfaceName;
 use crate::model::neighbors::neighbors_on;
 use crate::planner::Plan;
-use crate::status::candidates::CandidatesStatus;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use types::address::{MacAddress, Vip};
 use types::kubernetes::NodeName;
+use types::node_status::candidates::CandidatesStatus;
 use types::text::short_list;
 
 pub(super) fn findings(
@@ -147,7 +147,7 @@ fn check_vip_owners(
     let members: BTreeSet<MacAddress> =
         cluster_members(facts, segment).flat_map(|(_, macs)| macs).copied().collect();
     let (mut answered, mut silent) = (Vec::new(), Vec::new());
-    // By those who answer, because one host may have many of the addresses.
+    // Group the addresses by the hosts that answer, because one host may have many of them.
     let (mut foreign, mut shared) = (VipsByHost::new(), VipsByHost::new());
     for vip in vips.intersection(&segment.probed) {
         let is_here = state.network.has_host_address(interface, vip.ip());

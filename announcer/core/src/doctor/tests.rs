@@ -3,7 +3,7 @@
 use super::*;
 use crate::dhcp::plan::{ClientSpec, DhcpPlan, WantedLease};
 use crate::dhcp::record::{DhcpLeaseRecord, RecordedAddress};
-use crate::dsr::report::{DsrStatus, Problem};
+use crate::dsr::report::Problem;
 use crate::model::config::{Config, ControlPlaneAddress, ControlPlaneConfig};
 use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress, Interface};
@@ -11,12 +11,13 @@ use crate::model::state::cluster::ClusterEvent;
 use crate::planner::state::Event;
 use crate::planner::state::tests::generators::start;
 use crate::planner::tests::{config, endpoint, service};
-use crate::status::StatusContext;
+use crate::status::{StatusContext, node_status};
 use types::address::Family;
 use types::kubernetes::{
     DsrRequest, Ingress, Node, NodeHealth, NodeName, ObjectKey, Protocol, ServicePort,
 };
 use types::labels::Labels;
+use types::node_status::features::DsrStatus;
 use types::state_machine::{StateMachine, Time};
 
 const VIP: &str = "192.0.2.7";
@@ -41,6 +42,7 @@ fn address(interface: &str, ip: &str, prefix_len: u8) -> Event {
         prefix_len,
         owner: AddressOwner::OtherProgram,
         is_temporary: false,
+        is_permanent: false,
     }))
 }
 
@@ -50,6 +52,7 @@ fn node(name: &str, health: NodeHealth) -> Event {
         name,
         health,
         service_labels: BTreeMap::new(),
+        exclusion: None,
         labels: Labels::default(),
         addresses: Vec::new(),
     }))
@@ -556,6 +559,7 @@ fn node_at(name: &str, ip: &str, labels: &[(&str, &str)]) -> Event {
         name: NodeName(name.to_owned()),
         health: NodeHealth::HEALTHY,
         service_labels: BTreeMap::new(),
+        exclusion: None,
         labels: Labels::new(labels.iter().copied()),
         addresses: vec![ip.parse().unwrap()],
     }))
@@ -671,14 +675,19 @@ fn mac_address_of_a_dhcp_lease_is_foreign_only_for_other_addresses() {
 fn excluded_node_without_a_share_of_dsr_is_no_problem() {
     let with = |problem: Problem| {
         let mut status =
-            Status::new(&sender("n1"), Time::START, &BTreeMap::new(), StatusContext::default());
+            node_status(&sender("n1"), Time::START, &BTreeMap::new(), StatusContext::default());
         status.dsr.push(DsrStatus {
             service: "shop/web".to_owned(),
             address: VIP.parse().unwrap(),
             shares: Vec::new(),
             problems: vec![problem.to_string()],
         });
-        Facts { status: Some(status), ..healthy() }
+        status.problems = None;
+        let of_earlier_version = Facts { status: Some(status.clone()), ..healthy() };
+        status.add_problems([problem.describe().about(&"shop/web")]);
+        let facts = Facts { status: Some(status), ..healthy() };
+        assert_eq!(diagnose(&facts), diagnose(&of_earlier_version));
+        facts
     };
     with(Problem::Excluded("n2".to_owned())).assert_no_problem();
     with(Problem::NodeNotReady("n2".to_owned())).assert_only_problem(
@@ -686,4 +695,36 @@ fn excluded_node_without_a_share_of_dsr_is_no_problem() {
         "dsr",
         &["n2"],
     );
+}
+
+fn with_status(fields: serde_json::Value) -> Facts {
+    let mut status = serde_json::json!({"node": "n1", "instance": "svc", "links": [], "claims": [], "members": [], "notes": []});
+    status
+        .as_object_mut()
+        .unwrap()
+        .extend(serde_json::from_value::<BTreeMap<_, _>>(fields).unwrap());
+    Facts { status: serde_json::from_value(status).unwrap(), ..healthy() }
+}
+
+#[test]
+fn setting_for_controllers_without_effect_is_a_warning() {
+    let redirects = serde_json::json!({"problems": ["Cilium takes the packets; give it retries"]});
+    for (off, cause) in [(None, "Cilium takes the packets"), (Some("no proxy"), "no proxy")] {
+        let facts =
+            with_status(serde_json::json!({"lostNodes": {"off": off, "redirects": redirects}}));
+        facts.assert_only_problem(Level::Warning, "lostBackends", &[cause]);
+    }
+}
+
+#[test]
+fn finding_depends_on_the_kind_of_a_problem_and_not_on_its_words() {
+    for (kind, level, check) in
+        [("cloudAssignment", Level::Fails, "cloud"), ("ofLaterVersion", Level::Warning, "process")]
+    {
+        let problem =
+            serde_json::json!({"kind": kind, "cause": "other words", "remedy": "mend it"});
+        let facts =
+            with_status(serde_json::json!({"problems": [problem], "notes": ["BGP peer tor: up"]}));
+        facts.assert_only_problem(level, check, &["other words"]);
+    }
 }

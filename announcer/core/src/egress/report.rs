@@ -8,102 +8,194 @@ use crate::egress::record::MAX_NODES;
 use crate::model::interface::InterfaceName;
 use crate::model::port_blocks::{Block, Holders, MAX_ANSWERED_ADDRESSES};
 use crate::model::problems::ServiceWarning;
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use types::address::{Family, Vip};
 use types::kubernetes::{NodeName, ServiceKey};
+use types::node_status::features::{EgressAddressStatus, EgressStatus};
+use types::node_status::problem::{NodeProblem, ProblemKind};
 use types::reason::Reason;
 
-/// What goes wrong with the egress of a Service. The remedy follows a semicolon.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+/// What goes wrong with the egress of a Service.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Problem {
-    /// RBAC denies the list.
-    #[error(
-        "no egress: kube-vip has no permission to list Pods; add list and watch for pods to its role"
-    )]
+    /// RBAC does not allow listing pods.
     PodsForbidden,
     /// These addresses in its EndpointSlices are of no pod that it may have.
-    #[error(
-        "no egress for {0}: no pod of this namespace on {1} has such an address of its own; correct the EndpointSlice, or remove hostNetwork"
-    )]
     NoPods(String, NodeName),
     /// These pods are those of an older Service.
-    #[error(
-        "no egress for {0}: they have the address of the older Service {1}; select each pod by one Service with egress"
-    )]
     Taken(String, ServiceKey),
     /// The owner does not confirm the ports of this node, which has these pods.
-    #[error(
-        "no egress from {0} for {2} on {1}: answers do not reach that node; let all nodes send with the source addresses of the Service and of servers (port security, IP source guard), or run the pods on one node"
-    )]
     NoAnswers(Vip, NodeName, String),
     /// The Service names no node that announces the address.
-    #[error(
-        "no egress from {0} on {1}: no node is known to announce that address; see the other Events of the Service, and check that kube-vip can update it"
-    )]
     NoOwner(Vip, NodeName),
     /// The interface of the address has no carrier on this node.
-    #[error("no egress from {0} on {1}: the link of {2} is down; check its cable and switch port")]
     LinkDown(Vip, NodeName, InterfaceName),
     /// These other nodes hold all blocks.
-    #[error(
-        "no egress from {0} on {1}: all {MAX_NODES} port ranges are held by {2}; run the pods on fewer nodes, or restart the oldest pod to free the ranges of its connections"
-    )]
     NoFreePorts(Vip, NodeName, String),
     /// A block is free, and the record has none for this node.
-    #[error(
-        "no egress from {0} on {1}: the owner of the address has not given that node a port range; check that the address has an owner, and that kube-vip there can update the Service"
-    )]
     PortsNotRecorded(Vip, NodeName),
     /// Return traffic arrives on an interface that does not lead back to the servers.
-    #[error(
-        "return traffic to {0} from servers behind the default route is dropped on {1}: it arrives on {2}, which has rp_filter=1 and not that route; run sysctl -w net.ipv4.conf.{2}.rp_filter=2 on all nodes"
-    )]
     ReversePathFilter(Vip, NodeName, InterfaceName),
     /// Pods reach this server through a Service.
-    #[error(
-        "the server {1} sees a node's address instead of {0}: pods reach it through a Service, and such connections have no SNAT; make that Service headless, or add {1} to kube-vip.io/egress-denied-networks if this is intended"
-    )]
     ServerBehindService(Vip, IpAddr),
     /// The conntrack table of this node cannot be read or changed.
-    #[error(
-        "earlier connections on {0} may keep a wrong source address: cannot clean up the conntrack table ({1}); load the kernel module nf_conntrack_netlink, or after a timeout give kube-vip more CPU"
-    )]
     ConntrackFailed(NodeName, String),
     /// The init container of this pod goes on waiting although the pod has a rule.
-    #[error(
-        "the pod {0} has egress, but its init container gets no answer from /egress on {1}; let pods reach the metrics port of their node (TCP 2112 by default) in its firewall and in network policies"
-    )]
     PageUnreachable(String, NodeName),
     /// This pod address is outside the networks of its Node.
-    #[error(
-        "the pod address {0} is outside the podCIDRs of its Node {1}, so connections to other pods may get SNAT and fail; set egress_podcidr to the pod CIDRs of the CNI plugin"
-    )]
     PodOutsideNodeCidr(IpAddr, NodeName),
     /// The nodes of these pods are not heard.
-    #[error(
-        "the owner of {0} gets no hellos from some nodes, so there is no egress for the pods {1}; run kube-vip 0.3.0 or later on their nodes, and connect these to the segment of the owner"
-    )]
     NodesUnserved(Vip, String),
     /// The address is beyond a limit.
-    #[error(
-        "egress only for the pods on the owner: {MAX_ANSWERED_ADDRESSES} older addresses have pods on several nodes, which is the limit; run the pods on one node"
-    )]
     LimitExceeded,
     /// The kernel of this node has refused the tables.
-    #[error(
-        "no egress on {0}: cannot install the nftables table ({1}); load the kernel modules nft_nat, nft_chain_nat and nft_ct"
-    )]
     TablesRefused(NodeName, String),
     /// This network is neither set nor found.
-    #[error("the {1} network of {0} cannot be found, {effect}; set {setting}", effect = effect_of_unknown(*.0, *.1), setting = .0.setting())]
     NetworkUnknown(NetworkKind, Family),
     /// This node has hardly any port left for this server.
-    #[error(
-        "the ports of {0} on {1} are used up for {2}, counting those in TIME_WAIT, so new connections to that server stall or fail; reuse connections, or run the pods on more nodes"
-    )]
     Exhausted(Vip, NodeName, SocketAddr),
+}
+
+impl Problem {
+    /// Returns its cause and its remedy.
+    #[must_use]
+    #[expect(clippy::too_many_lines, reason = "one arm for each problem")]
+    pub fn describe(&self) -> NodeProblem {
+        let kind = ProblemKind::Egress;
+        match self {
+            Self::PodsForbidden => NodeProblem::with_remedy(
+                kind,
+                "no egress: kube-vip has no permission to list Pods",
+                "add list and watch for pods to its role",
+            ),
+            Self::NoPods(addresses, node) => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "no egress for {addresses}: no pod of this namespace on {node} has such an address of its own"
+                ),
+                "correct the EndpointSlice, or remove hostNetwork",
+            ),
+            Self::Taken(pods, service) => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "no egress for {pods}: they have the address of the older Service {service}"
+                ),
+                "select each pod by one Service with egress",
+            ),
+            Self::NoAnswers(vip, node, pods) => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "no egress from {vip} for {pods} on {node}: answers do not reach that node"
+                ),
+                "let all nodes send with the source addresses of the Service and of servers (port security, IP source guard), or run the pods on one node",
+            ),
+            Self::NoOwner(vip, node) => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "no egress from {vip} on {node}: no node is known to announce that address"
+                ),
+                "see the other Events of the Service, and check that kube-vip can update it",
+            ),
+            Self::LinkDown(vip, node, interface) => NodeProblem::with_remedy(
+                kind,
+                format!("no egress from {vip} on {node}: the link of {interface} is down"),
+                "check its cable and switch port",
+            ),
+            Self::NoFreePorts(vip, node, nodes) => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "no egress from {vip} on {node}: all {MAX_NODES} port ranges are held by {nodes}"
+                ),
+                "run the pods on fewer nodes, or restart the oldest pod to free the ranges of its connections",
+            ),
+            Self::PortsNotRecorded(vip, node) => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "no egress from {vip} on {node}: the owner of the address has not given that node a port range"
+                ),
+                "check that the address has an owner, and that kube-vip there can update the Service",
+            ),
+            Self::ReversePathFilter(vip, node, interface) => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "return traffic to {vip} from servers behind the default route is dropped on {node}: it arrives on {interface}, which has rp_filter=1 and not that route"
+                ),
+                format!("run sysctl -w net.ipv4.conf.{interface}.rp_filter=2 on all nodes"),
+            ),
+            Self::ServerBehindService(vip, address) => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "the server {address} sees a node's address instead of {vip}: pods reach it through a Service, and such connections have no SNAT"
+                ),
+                format!(
+                    "make that Service headless, or add {address} to kube-vip.io/egress-denied-networks if this is intended"
+                ),
+            ),
+            Self::ConntrackFailed(node, error) => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "earlier connections on {node} may keep a wrong source address: cannot clean up the conntrack table ({error})"
+                ),
+                "load the kernel module nf_conntrack_netlink, or after a timeout give kube-vip more CPU",
+            ),
+            Self::PageUnreachable(pod, node) => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "the pod {pod} has egress, but its init container gets no answer from /egress on {node}"
+                ),
+                "let pods reach the metrics port of their node (TCP 2112 by default) in its firewall and in network policies",
+            ),
+            Self::PodOutsideNodeCidr(address, node) => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "the pod address {address} is outside the podCIDRs of its Node {node}, so connections to other pods may get SNAT and fail"
+                ),
+                "set egress_podcidr to the pod CIDRs of the CNI plugin",
+            ),
+            Self::NodesUnserved(vip, pods) => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "the owner of {vip} gets no hellos from some nodes, so there is no egress for the pods {pods}"
+                ),
+                "run kube-vip 0.3.0 or later on their nodes, and connect these to the segment of the owner",
+            ),
+            Self::LimitExceeded => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "egress only for the pods on the owner: {MAX_ANSWERED_ADDRESSES} older addresses have pods on several nodes, which is the limit"
+                ),
+                "run the pods on one node",
+            ),
+            Self::TablesRefused(node, error) => NodeProblem::with_remedy(
+                kind,
+                format!("no egress on {node}: cannot install the nftables table ({error})"),
+                "load the kernel modules nft_nat, nft_chain_nat and nft_ct",
+            ),
+            Self::NetworkUnknown(network, family) => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "the {family} network of {network} cannot be found, {}",
+                    effect_of_unknown(*network, *family)
+                ),
+                format!("set {}", network.setting()),
+            ),
+            Self::Exhausted(vip, node, server) => NodeProblem::with_remedy(
+                kind,
+                format!(
+                    "the ports of {vip} on {node} are used up for {server}, counting those in TIME_WAIT, so new connections to that server stall or fail"
+                ),
+                "reuse connections, or run the pods on more nodes",
+            ),
+        }
+    }
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.describe().fmt(f)
+    }
 }
 
 fn effect_of_unknown(kind: NetworkKind, family: Family) -> String {
@@ -118,7 +210,8 @@ fn effect_of_unknown(kind: NetworkKind, family: Family) -> String {
 }
 
 impl Problem {
-    /// Returns whether a process that has just started may have it only because it does not know enough yet.
+    /// Returns whether this problem may appear only because the process has just started and does not know
+    /// enough yet.
     pub(super) const fn may_pass_after_start(&self) -> bool {
         matches!(
             self,
@@ -210,6 +303,11 @@ impl ServiceReport {
         if is_covered { self.pods.as_slice() } else { &[] }
     }
 
+    /// Returns its problems for the status.
+    pub fn node_problems(&self) -> impl Iterator<Item = NodeProblem> {
+        self.problems.iter().map(|problem| problem.describe().about(&self.key))
+    }
+
     /// Returns the entry of the status.
     #[must_use]
     pub fn status(&self) -> EgressStatus {
@@ -220,34 +318,4 @@ impl ServiceReport {
             problems: self.problems.iter().map(Problem::to_string).collect(),
         }
     }
-}
-
-/// A Service with egress, in `kube-vip status`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct EgressStatus {
-    /// The Service, as `namespace/name`.
-    pub service: String,
-    /// The names of its pods on this node.
-    pub pods: Vec<String>,
-    /// The addresses that they connect from.
-    pub addresses: Vec<EgressAddressStatus>,
-    /// What goes wrong.
-    pub problems: Vec<String>,
-}
-
-/// One of its addresses.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct EgressAddressStatus {
-    /// The address.
-    pub address: IpAddr,
-    /// The source ports of this node: `all`, or a range; `None` if it does not translate.
-    pub ports: Option<String>,
-    /// Their number.
-    pub port_count: u16,
-    /// The part of them that connections to one server take at most, from 0 to 1.
-    pub usage: f64,
-    /// The recorded ranges of each node.
-    pub ranges: BTreeMap<String, Vec<String>>,
 }

@@ -93,6 +93,7 @@ fn add_subnet(facts: &mut Facts, name: &str, address: &str) {
         prefix_len: 24,
         owner: AddressOwner::OtherProgram,
         is_temporary: false,
+        is_permanent: false,
     }));
 }
 

@@ -42,6 +42,9 @@
 //!       <neighbor advertisement> <target> @ours6 delete @live { iif & 0 }
 //! ```
 //!
+//! The fence of a running process has two such rules for announcements, so that it can be replaced early when it was killed. There they hold only
+//! while the set `recent` is empty, which each hello fills for a shorter time: a running owner has to defend its addresses.
+//!
 //! A kernel without the egress hook sees no hello leave. The process then sends a [`keepalive_frame`] on `lo` with each hello, and
 //! two more tables keep the kernel's own requests from naming a VIP as their sender, which would teach neighbors this node:
 //!
@@ -82,6 +85,8 @@ pub(crate) const LIVE_SET: Set = Set {
     key: KeyType::InterfaceIndex,
     lifetime: ElementLifetime::SharedTimeout { size: 64 },
 };
+/// The same for [`recent_time`].
+const RECENT_SET: Set = Set { name: "recent", id: 6, ..LIVE_SET };
 const VIPS4_SET: Set = Set::expiring("ours4", 2, KeyType::Ipv4);
 const VIPS6_SET: Set = Set::expiring("ours6", 3, KeyType::RawIpv6);
 /// The same addresses in the tables of the families `arp` and `ip6`.
@@ -104,6 +109,8 @@ pub struct Layout {
     pub others: Vec<String>,
     /// Set if the kernel has no egress hook.
     pub without_egress: Option<WithoutEgress>,
+    /// Whether the kernel lets a rule close the fence.
+    pub can_close: bool,
 }
 
 /// What takes the place of the egress hook.
@@ -139,6 +146,13 @@ pub struct HelloMatch {
     pub boot: BootId,
     /// Offset of the boot ID in the UDP payload; at most 239.
     pub boot_offset: u8,
+}
+
+/// Returns the silence after which a fence with this `timeout` yields to another host. That is more than a hello interval, and
+/// less than another node needs to find that nothing serves here.
+#[must_use]
+pub fn recent_time(timeout: Duration) -> Duration {
+    (timeout / 7).max(Duration::from_millis(500))
 }
 
 /// Installs the fence, and replaces an existing one of this name. It is closed until the first hello; each hello opens
@@ -177,13 +191,21 @@ pub fn hold_open_batch(name: &TableName, duration: Duration) -> Batch {
     Batch::new(TableFamily::Netdev, name.table()).add_elements(&LIVE_SET, &zero, Some(duration))
 }
 
-/// The same for a fence that may be open; see [`add_addresses`].
+/// The same for a fence that may be open; see [`add_addresses`]. No other host closes it meanwhile.
 #[must_use]
-pub fn reopen_batch(name: &TableName, duration: Duration) -> Batch {
-    let batch = Batch::new(TableFamily::Netdev, name.table());
+pub fn reopen_batch(name: &TableName, layout: &Layout, duration: Duration) -> Batch {
+    let zero = [Element(vec![0; 4])];
+    let mut batch = Batch::new(TableFamily::Netdev, name.table());
+    for set in sets_of_hellos(layout) {
+        batch =
+            batch.delete_elements_if_present(set, &zero).add_elements(set, &zero, Some(duration));
+    }
     batch
-        .delete_elements_if_present(&LIVE_SET, &[Element(vec![0; 4])])
-        .and(hold_open_batch(name, duration))
+}
+
+/// Returns the sets that each hello fills.
+const fn sets_of_hellos(layout: &Layout) -> &'static [Set<'static>] {
+    if layout.can_close { &[LIVE_SET, RECENT_SET] } else { &[LIVE_SET] }
 }
 
 /// Returns the frame that opens the fence of the interface `index` when it is sent on `lo`.
@@ -206,20 +228,36 @@ fn chains(name: &TableName, layout: &Layout, hello: Option<&HelloMatch>) -> Vec<
         device: device.to_owned(),
         rules,
     };
+    let fill_sets = |rule: Rule, key| {
+        sets_of_hellos(layout).iter().fold(rule, |rule, set| rule.update_set(set, key))
+    };
     let mut chains = Vec::new();
     match (layout.without_egress, hello) {
         (None, _) => {
-            let rules = hello.map(open_at_hello_rule).into_iter().chain(egress_rules()).collect();
+            let opening = hello.map(|hello| fill_sets(own_hello(hello), OIF_AND_0));
+            let rules = opening.into_iter().chain(egress_rules()).collect();
             chains.push(chain("egress", Hook::Egress, name.interface(), rules));
         }
         (Some(WithoutEgress { index, .. }), Some(hello)) => {
-            let rules = vec![open_at_keepalive_rule(hello.boot, index)];
+            let rules = vec![fill_sets(own_keepalive(hello.boot, index), IIF_AND_0)];
             chains.push(chain("keepalive", Hook::Ingress, LOOPBACK, rules));
         }
         (Some(_), None) => {}
     }
-    let closing = hello.is_none().then(close_when_heard_rules).into_iter().flatten();
-    let rules = closing.chain(ingress_rules()).collect();
+    let mut rules = Vec::new();
+    let advertisement = ndp_with_vip(ND_NEIGHBOR_ADVERT, ND_TARGET);
+    let close = |rule: Rule| rule.delete_from_set(&LIVE_SET, IIF_AND_0);
+    if hello.is_none() {
+        rules.extend([arp_from_vip(), advertisement].map(close));
+    } else if layout.can_close {
+        // A former owner may send ordinary requests from the address.
+        let announcement = arp_from_vip().in_set(ARP_DADDR_IP, &VIPS4_SET);
+        rules.extend(
+            [announcement, advertisement]
+                .map(|rule| close(rule.not_in_set(IIF_AND_0, &RECENT_SET))),
+        );
+    }
+    rules.extend(ingress_rules());
     chains.push(chain("ingress", Hook::Ingress, name.interface(), rules));
     // One chain for several devices needs Linux 5.5.
     chains.extend((1_u32..).zip(&layout.others).map(|(number, device)| {
@@ -238,6 +276,9 @@ fn create_tables(
     let mut batch = Batch::new(TableFamily::Netdev, name.table()).replace_table();
     for set in [&LIVE_SET, &VIPS4_SET, &VIPS6_SET] {
         batch = batch.add_set(set, Some(timeout));
+    }
+    if layout.can_close {
+        batch = batch.add_set(&RECENT_SET, Some(recent_time(timeout)));
     }
     for chain in chains {
         batch = batch.add_device_chain(&chain.name, chain.hook, &chain.device);
@@ -335,27 +376,20 @@ fn for_each_set(
     })
 }
 
-/// Rule that opens the fence when a hello of this process leaves.
-fn open_at_hello_rule(hello: &HelloMatch) -> Rule {
+/// Matches a hello of this process.
+fn own_hello(hello: &HelloMatch) -> Rule {
     let boot_id = th(UDP_HEADER_LENGTH.saturating_add(hello.boot_offset), 8);
     Rule::new()
         .protocol(EtherType::IPV4)
         .eq(IP_TTL, [255])
         .udp_ports(hello.port, hello.port)
         .eq(boot_id, hello.boot.0.to_be_bytes())
-        .update_set(&LIVE_SET, OIF_AND_0)
 }
 
-/// Rule that opens the fence when its [`keepalive_frame`] arrives.
-fn open_at_keepalive_rule(boot: BootId, index: u32) -> Rule {
+/// Matches its [`keepalive_frame`].
+fn own_keepalive(boot: BootId, index: u32) -> Rule {
     let payload = keepalive_payload(boot, index);
-    Rule::new().protocol(KEEPALIVE).eq(nh(0, 12), payload).update_set(&LIVE_SET, IIF_AND_0)
-}
-
-/// Rules that close the fence when another host is heard with one of the addresses.
-fn close_when_heard_rules() -> [Rule; 2] {
-    [arp_from_vip(), ndp_with_vip(ND_NEIGHBOR_ADVERT, ND_TARGET)]
-        .map(|rule| rule.delete_from_set(&LIVE_SET, IIF_AND_0))
+    Rule::new().protocol(KEEPALIVE).eq(nh(0, 12), payload)
 }
 
 /// Rules for sent frames.

@@ -53,6 +53,8 @@ pub struct ForwardingRules {
     pub steered_here: BTreeSet<Vip>,
     /// Segments to `steered` that nobody knows are dropped, and not reset.
     pub holds_resets: bool,
+    /// The same for these VIPs, whose silent owner may only have paused.
+    pub awaiting_former_owner: BTreeSet<Vip>,
 }
 
 impl ForwardingRules {
@@ -60,7 +62,12 @@ impl ForwardingRules {
     #[must_use]
     pub fn has_family(&self, family: Family) -> bool {
         self.next_hops.keys().any(|ip| Family::of(*ip) == family)
-            || self.former.keys().chain(&self.steered).any(|vip| vip.family() == family)
+            || self
+                .former
+                .keys()
+                .chain(&self.steered)
+                .chain(&self.awaiting_former_owner)
+                .any(|vip| vip.family() == family)
     }
 
     /// Returns whether packets to `next_hop` go from the last node of a ring to the first.

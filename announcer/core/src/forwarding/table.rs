@@ -53,6 +53,8 @@ pub const RECEIVED_COUNTER: &str = "received";
 const STEERED_SET: &str = "steered";
 /// Set of the VIPs that are reached by routes alone, on an interface that has others, too.
 const ROUTED_SET: &str = "routed";
+/// Set of the VIPs whose silent owner may come back.
+const AWAITING_SET: &str = "awaiting";
 const PREROUTING_CHAIN: &str = "prerouting";
 const UNKNOWN_CHAIN: &str = "unknown";
 const NOT_FOUND_CHAIN: &str = "not_found";
@@ -107,6 +109,10 @@ fn sets(family: Family, rules: &ForwardingRules) -> Vec<(String, Vec<IpAddr>)> {
         let steered = rules.steered.iter().filter(|vip| vip.family() == family);
         sets.push((STEERED_SET.to_owned(), steered.map(|vip| vip.ip()).collect()));
     }
+    if !rules.awaiting_former_owner.is_empty() {
+        let awaiting = rules.awaiting_former_owner.iter().filter(|vip| vip.family() == family);
+        sets.push((AWAITING_SET.to_owned(), awaiting.map(|vip| vip.ip()).collect()));
+    }
     if let Reach::Mixed(routed) = &rules.reach {
         let routed = routed.iter().filter(|vip| vip.family() == family);
         sets.push((ROUTED_SET.to_owned(), routed.map(|vip| vip.ip()).collect()));
@@ -120,8 +126,17 @@ fn sets(family: Family, rules: &ForwardingRules) -> Vec<(String, Vec<IpAddr>)> {
 fn add_chains(batch: Batch, family: Family, rules: &ForwardingRules, tcp_loose: bool) -> Batch {
     let steered = || Rule::new().in_named_set(daddr(family), STEERED_SET);
     let has_steered = !rules.steered.is_empty();
-    let hold =
-        || (has_steered && rules.holds_resets).then(|| steered().l4proto(IPPROTO_TCP).drop());
+    let hold = || {
+        let mut sets = Vec::new();
+        if has_steered && rules.holds_resets {
+            sets.push(STEERED_SET);
+        }
+        if !rules.awaiting_former_owner.is_empty() {
+            sets.push(AWAITING_SET);
+        }
+        sets.into_iter()
+            .map(|set| Rule::new().in_named_set(daddr(family), set).l4proto(IPPROTO_TCP).drop())
+    };
     // An invalid segment may be of a live connection. Only the owner has the VIP, so any other node would route it there.
     let drops_invalid = has_steered && tcp_loose;
     let mut batch = batch

@@ -74,6 +74,7 @@ fn hello(former: &[&str]) -> Hello {
         forwarding: Some(Box::new(advert)),
         candidacies: Vec::new(),
         knows_egress: false,
+        fence_yields: false,
         lossy_nodes: Vec::new(),
     }
 }
@@ -124,4 +125,18 @@ fn former_owner_stays_one_until_a_vip_of_its_group_is_installed() {
     forwarder.handle_input(Time::at(SECOND * 3), Input::InstalledVipsChanged(vips(&[LAYER2])));
     forwarder.handle_timeout(Time::at(SECOND * 4));
     assert!(!forwarder.ring_state().has_former);
+}
+
+#[test]
+fn resets_wait_for_one_second_after_a_takeover() {
+    let mut forwarder = start(false, "198.51.100.1", &ForwardingRules::default());
+    forwarder.handle_input(Time::START, Input::OwnershipChanged([POOL_GROUP].into()));
+    forwarder
+        .handle_input(Time::at(SECOND), Input::GroupTaken(POOL_GROUP, Time::at(SECOND * 9 / 10)));
+    forwarder.handle_timeout(Time::at(SECOND));
+    assert_eq!(forwarder.rules().unwrap().awaiting_former_owner, vips(&[LAYER2]));
+
+    assert_eq!(forwarder.next_timeout(), Some(Time::at(SECOND * 2)));
+    forwarder.handle_timeout(Time::at(SECOND * 2));
+    assert!(!forwarder.rules().unwrap().has_family(Family::V4));
 }

@@ -68,16 +68,6 @@ pub const LINK_SCHEDULE: AccessSchedule = AccessSchedule {
     passes_after_loss: 121,
 };
 
-/// For the loss of frames: lost when that has lasted for 15 s.
-pub const LOSS_SCHEDULE: AccessSchedule = AccessSchedule {
-    interval: Duration::from_secs(1),
-    timeout: Duration::ZERO,
-    timeouts_per_request: 1,
-    failures_to_lose: 16,
-    passes_to_confirm: 1,
-    passes_after_loss: 1,
-};
-
 /// Result of one check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CheckResult {
@@ -90,26 +80,17 @@ pub enum CheckResult {
 }
 
 impl CheckResult {
-    /// Returns what the HTTP `status` for one object says about the etcd of that server.
+    /// Returns what the HTTP `status` for one object says about the access to that server and its etcd.
     #[must_use]
-    pub fn of_etcd(status: u16) -> Self {
+    pub fn of_api(status: u16) -> Self {
         match status {
-            // That an object is missing is read from etcd, too.
+            // A 404 passes, too: the API server has to read etcd to find that an object is missing.
             200..=299 | 404 => Self::Passed,
+            // kubeadm issues all certificates of a machine together, so clients may reject that of the server, too.
+            401 => Self::Failed("status 401: the certificate or token may have expired".to_owned()),
             500.. => Self::Failed(format!("status {status}")),
             _ => Self::Inconclusive,
         }
-    }
-
-    /// Returns what it says about the access of this process to the API.
-    #[must_use]
-    pub fn of_api(status: u16) -> Self {
-        if status == 401 {
-            return Self::Failed(
-                "status 401: the certificate or token may have expired".to_owned(),
-            );
-        }
-        Self::of_etcd(status)
     }
 }
 
@@ -175,9 +156,8 @@ mod tests {
     }
 
     #[test]
-    fn expired_credentials_lose_the_api_but_not_etcd() {
+    fn expired_credentials_lose_the_access() {
         assert_eq!(api_access(&[401, 401, 401]), "??L");
-        assert_eq!(CheckResult::of_etcd(401), CheckResult::Inconclusive);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Failure counts of checks: the configured health check of the control plane, that of a VIP, and kube-proxy on this host.
+//! Failure counts of checks: the configured health check of the control plane, and that of a VIP.
 
 /// Health of the control plane according to a configured URL (`control_plane_health_check_address`): unhealthy after a
 /// number of failures in a row, healthy after one good answer. It is unhealthy before the first answer.
@@ -65,48 +65,6 @@ impl VipCheckMonitor {
     }
 }
 
-/// Returns whether kube-proxy with these `metrics` is still before its first sync. Its health check passes even then.
-#[must_use]
-pub fn is_before_first_sync(metrics: &str) -> bool {
-    let samples = metrics
-        .lines()
-        .filter(|line| line.starts_with("kubeproxy_sync_proxy_rules_last_timestamp_seconds"));
-    // Newer versions have no sample before then, and older ones have zero.
-    let has_synced = samples.into_iter().any(|sample| !sample.ends_with(" 0"));
-    metrics.contains("kubeproxy_sync_proxy_rules") && !has_synced
-}
-
-/// Failed checks in a row that make kube-proxy unhealthy.
-const KUBE_PROXY_FAILURE_THRESHOLD: u32 = 3;
-
-/// Counts the failures of the kube-proxy health check: a node without a working one drops the traffic to Services.
-///
-/// Failures count from its first answer on, good or bad: many clusters have no kube-proxy, and there nothing ever answers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct KubeProxyMonitor {
-    /// Last reported state; `None` before the first report.
-    reported: Option<bool>,
-    has_answered: bool,
-    failures: u32,
-}
-
-impl KubeProxyMonitor {
-    /// Records a check without an answer. Returns the new state if it has changed.
-    pub fn record_no_answer(&mut self) -> Option<bool> {
-        if self.has_answered { self.record(false) } else { None }
-    }
-
-    /// Records an answer. Returns the new state if it has changed.
-    pub fn record(&mut self, is_healthy: bool) -> Option<bool> {
-        self.has_answered = true;
-        self.failures = if is_healthy { 0 } else { self.failures.saturating_add(1) };
-        if !is_healthy && self.failures < KUBE_PROXY_FAILURE_THRESHOLD {
-            return None;
-        }
-        (self.reported.replace(is_healthy) != Some(is_healthy)).then_some(is_healthy)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -133,36 +91,5 @@ mod tests {
         };
         assert_eq!(changes("+--+---+-++"), "+.....-...+");
         assert_eq!(changes("--++"), "-..+");
-    }
-
-    fn reported(answers: &[bool]) -> Vec<Option<bool>> {
-        let mut proxy = KubeProxyMonitor::default();
-        answers.iter().map(|success| proxy.record(*success)).collect()
-    }
-
-    #[test]
-    fn absent_kube_proxy_is_not_reported() {
-        let mut proxy = KubeProxyMonitor::default();
-        assert!((0..100).all(|_| proxy.record_no_answer().is_none()));
-    }
-
-    #[test]
-    fn kube_proxy_that_never_passed_fails() {
-        assert_eq!(reported(&[false; 4]), [None, None, Some(false), None]);
-    }
-
-    #[test]
-    fn healthy_kube_proxy_fails_after_three_bad_answers() {
-        let answers = [false, true, false, false, true, false, false, false, false];
-        let mut expected = [None; 9];
-        (expected[1], expected[7]) = (Some(true), Some(false));
-        assert_eq!(reported(&answers), expected);
-    }
-
-    #[test]
-    fn kube_proxy_recovers_after_one_good_answer() {
-        let answers = [true, false, false, false, true, true, false];
-        let expected = [Some(true), None, None, Some(false), Some(true), None, None];
-        assert_eq!(reported(&answers), expected);
     }
 }

@@ -81,6 +81,7 @@ mod tests {
             prefix_len: prefix.prefix_len(),
             owner: AddressOwner::OtherProgram,
             is_temporary: false,
+            is_permanent: false,
         }
     }
 

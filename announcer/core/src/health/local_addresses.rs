@@ -69,6 +69,7 @@ mod tests {
                 prefix_len,
                 owner,
                 is_temporary: false,
+                is_permanent: false,
             }));
         }
         let vips = ["192.0.2.40".parse().unwrap()].into();

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use types::address::Family;
 use types::kubernetes::{EndpointSlice, Protocol, ServiceKey};
 use types::lost_nodes::PortName;
+use types::node_status::problem::{NodeProblem, ProblemKind};
 
 /// The Services with endpoints on suspect nodes.
 pub type BackendServices = BTreeMap<ServiceKey, Arc<BackendService>>;
@@ -36,7 +37,7 @@ pub struct Controllers {
     /// Their endpoints on this node, each with its Service.
     pub local_endpoints: BTreeSet<(ServiceKey, IpAddr)>,
     /// Why connections of a controller are not redirected here, and what to do.
-    pub problems: Vec<String>,
+    pub problems: Vec<NodeProblem>,
 }
 
 /// The part of the planner's state. It is empty unless controllers are named.
@@ -154,8 +155,10 @@ impl Backends {
             return found;
         }
         if let Some(plugin) = state.network.plugin_beside_nftables() {
-            found.problems.push(format!(
-                "{plugin} takes the packets of pods before nftables sees them; give the controller retries instead"
+            found.problems.push(NodeProblem::with_remedy(
+                ProblemKind::LostBackends,
+                format!("{plugin} takes the packets of pods before nftables sees them"),
+                "give the controller retries instead",
             ));
             return found;
         }
@@ -171,8 +174,10 @@ impl Controllers {
         let slices = || state.cluster.endpoint_slices(key);
         let endpoints = || slices().flat_map(EndpointSlice::endpoints);
         if endpoints().next().is_none() {
-            self.problems.push(format!(
-                "the Service {key} does not exist, is headless or has no endpoints; check its name"
+            self.problems.push(NodeProblem::with_remedy(
+                ProblemKind::LostBackends,
+                format!("the Service {key} does not exist, is headless or has no endpoints"),
+                "check its name",
             ));
         }
         // A pod that is not ready still works on the requests that it has.
@@ -187,10 +192,7 @@ impl Controllers {
             }
         }
         if is_in_host_network {
-            self.problems.push(format!(
-                "the controller {key} runs in the host's network, where its connections look like those of all other programs; \
-                 run it without hostNetwork"
-            ));
+            self.problems.push(NodeProblem::with_remedy(ProblemKind::LostBackends, format!("the controller {key} runs in the host's network, where its connections look like those of all other programs"), "run it without hostNetwork"));
         }
     }
 }

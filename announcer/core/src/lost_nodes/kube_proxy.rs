@@ -6,6 +6,25 @@ use std::time::Duration;
 
 /// Unix time at which kube-proxy has last learnt of a change. Newer versions have a sample for each family.
 const LAST_CHANGE_METRIC: &str = "kubeproxy_sync_proxy_rules_last_queued_timestamp_seconds";
+/// Time for which an answer is believed. The rules of kube-proxy stay while it restarts.
+const ANSWER_TTL: Duration = Duration::from_secs(60);
+
+/// Keeps the last mark over a restart of kube-proxy.
+#[derive(Debug, Default)]
+pub struct MarkMemory {
+    answered_at: Duration,
+}
+
+impl MarkMemory {
+    /// Returns whether the result `mark` of a query replaces the known one. `now` counts from the first query.
+    pub fn is_replaced_by(&mut self, mark: &Result<u32, OffReason>, now: Duration) -> bool {
+        if *mark == Err(OffReason::NoProxy) {
+            return now.saturating_sub(self.answered_at) > ANSWER_TTL;
+        }
+        self.answered_at = now;
+        true
+    }
+}
 
 /// Returns the packet mark that makes kube-proxy masquerade a connection, and accept it in the chain FORWARD. `mode` is its page
 /// `/proxyMode`, and `config` its page `/configz`.
@@ -44,6 +63,14 @@ mod tests {
 
     const CONFIG: &str = r#"{"kubeproxy.config.k8s.io":
         {"IPTables": {"MasqueradeBit": 14}, "nftables": {"masqueradeBit": 3}}}"#;
+
+    #[test]
+    fn mark_outlasts_a_restart_of_kube_proxy_but_not_its_removal() {
+        let mut memory = MarkMemory::default();
+        assert!(memory.is_replaced_by(&Ok(0x4000), Duration::from_secs(100)));
+        assert!(!memory.is_replaced_by(&Err(OffReason::NoProxy), Duration::from_secs(160)));
+        assert!(memory.is_replaced_by(&Err(OffReason::NoProxy), Duration::from_secs(170)));
+    }
 
     #[test]
     fn mark_is_that_of_the_mode_in_use() {

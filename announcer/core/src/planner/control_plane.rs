@@ -3,7 +3,7 @@
 
 use crate::model::config::{Config, ControlPlaneAddress, ControlPlaneConfig};
 use crate::model::hello::{GroupId, GroupName};
-use crate::model::interface::{AddressOwner, InterfaceName};
+use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::peer_vip::{PeerVip, PeerVipState};
 use crate::model::problems::NodeError;
@@ -111,6 +111,19 @@ fn add_vip_group(
     config: &Config,
 ) {
     let Some(addresses) = configured.addresses else { return };
+    let resolver = InterfaceResolver::new(state, config);
+    if config.arp
+        && configured.peer_vip.is_none()
+        && let Ok(interface) = resolver.control_plane_interface(configured.interface)
+    {
+        for address in
+            addresses.iter().filter_map(|vip| foreign_address(*vip, &interface.name, state))
+        {
+            vip_groups
+                .node_errors
+                .insert(NodeError::ForeignControlPlaneAddress(config.node.clone(), address));
+        }
+    }
     let (own_addresses, vips): (BTreeSet<Vip>, BTreeSet<Vip>) =
         addresses.iter().partition(|vip| is_own_address(**vip, state));
     vip_groups
@@ -124,14 +137,14 @@ fn add_vip_group(
             return;
         }
     }
-    let resolver = InterfaceResolver::new(state, config);
     let interface = if config.arp {
         resolver.control_plane_interface(configured.interface)
     } else {
         resolver.election_interface()
     };
     if !configured.is_elected && interface.is_err() {
-        // Every node announces it anyway; only the Lease does not record it.
+        // Without an election every node announces the address anyway. The missing interface only means that
+        // the Lease records no owner.
         return;
     }
     let Some(interface) = vip_groups.record_interface(interface) else { return };
@@ -139,7 +152,8 @@ fn add_vip_group(
         let error = |vip: &Vip| wrong_interface(*vip, &interface, &resolver, state);
         vip_groups.node_errors.extend(vips.iter().filter_map(error));
     }
-    // A node that cannot serve it also makes way for nodes whose hellos it does not receive.
+    // If this node cannot serve the routed address, it lists no node as eligible. So it gives the address up
+    // even if it receives no hellos from a successor.
     let nodes = if config.arp || !configured.is_elected || configured.is_usable {
         EligibleNodes::All
     } else {
@@ -157,6 +171,18 @@ fn add_vip_group(
     let id = vip_groups.add(interface.clone(), group);
     vip_groups.control_plane.get_or_insert((interface, id));
     vip_groups.peer_vips.extend(configured.peer_vip.map(|peer_vip| (id, peer_vip)));
+}
+
+/// Returns `vip` if another program has configured it permanently on `interface`. It is not removed, because
+/// keepalived may still manage it. Those of our other processes have a lifetime.
+fn foreign_address(vip: Vip, interface: &InterfaceName, state: &State) -> Option<HostAddress> {
+    let on_interface =
+        || state.network.other_addresses().iter().filter(|address| address.interface == *interface);
+    let found = on_interface().find(|address| address.ip == vip.ip() && address.is_permanent)?;
+    // The only address in a subnet is that of the node, which nobody may be told to remove.
+    let is_additional = found.is_host_prefix()
+        || on_interface().any(|other| other.ip != found.ip && other.subnet() == found.subnet());
+    is_additional.then(|| found.clone())
 }
 
 /// Returns the problem of a `vip` that is announced on `interface`, if only another interface has its subnet.

@@ -42,12 +42,13 @@ use crate::port_mapping::plan::PlannedMappings;
 use crate::port_mapping::record::Outcomes;
 use crate::port_mapping::removal::MappingRemovals;
 use crate::restart_check::planning::{RestartCheckEvent, RestartCheckState};
-use crate::status::{ServiceReport, ServiceStatus};
+use crate::status::ServiceReport;
 use crate::{bgp, dhcp, dsr, egress, lost_nodes, pool_networks, port_mapping};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::address::{AddressRequest, AddressSource, InvalidVipError, MacAddress, Vip};
 use types::kubernetes::{NodeName, Service, ServiceKey};
+use types::node_status::ServiceStatus;
 use types::state_machine::Time;
 
 /// What a feature has found out: its complete set, unless it names one Service.

@@ -9,6 +9,7 @@ use crate::model::state::cluster::Cluster;
 use types::address::{AddressRequest, Vip};
 use types::kubernetes::{ObjectKey, Service};
 use types::limits::{MAX_ADDRESSES, check_limit};
+use types::node_status::problem::ServiceCause;
 use types::text::short_list;
 
 /// Removes the requests of `service` that its controller answers, or that need records on the Service.
@@ -45,7 +46,7 @@ pub(super) fn missing_address(service: &Service, config_map: &ObjectKey) -> Miss
     let listed = short_list(vips_in_status(service));
     let (label, explanation) = if listed.is_empty() {
         (
-            "noAddress",
+            ServiceCause::NoAddress,
             "the controller of its class has written no address into its status".to_owned(),
         )
     } else {
@@ -53,7 +54,7 @@ pub(super) fn missing_address(service: &Service, config_map: &ObjectKey) -> Miss
             "its status has {listed}, which no pool of the ConfigMap {config_map} has for this \
              Service: choose an address of a pool that admits it"
         );
-        ("notAllowed", message)
+        (ServiceCause::NotAllowed, message)
     };
     let warning = ServiceWarning::NoAddress(explanation.clone());
     MissingAddress { label, explanation, warning, empties_status: false }

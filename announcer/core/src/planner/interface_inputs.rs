@@ -47,12 +47,14 @@ pub fn interface_inputs(plan: &Plan, all: &PlannerState) -> InterfaceInputs {
             incomplete: plan.incomplete,
             health: plan.health,
             unhealthy_nodes: plan.unhealthy_nodes.clone(),
+            drain_targets: plan.drain_targets.clone(),
             candidate_groups: candidate_groups(plan),
             peer_vips: BTreeMap::new(),
             unserved_groups: plan.unserved_groups.clone(),
             kept_groups: plan.restart_routes.groups.keys().copied().collect(),
             is_single_node: plan.is_only_node,
             shutting_down: state.shutting_down,
+            is_node_stopping: all.is_node_stopping,
         };
         add_peer_vips(&mut desired, plan);
         let forwarding = ForwardingPlan {

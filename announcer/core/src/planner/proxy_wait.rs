@@ -7,7 +7,7 @@ use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
 use crate::model::proxy_readiness::{
-    ProxyFacts, ProxyStart, health_check_listeners, sort_listeners,
+    ProxyHealth, ProxyStart, health_check_listeners, sort_listeners,
 };
 use crate::model::state::State;
 use crate::model::state::cluster::ClusterEvent;
@@ -29,6 +29,11 @@ pub(super) fn started_by(event: &Event, all: &PlannerState, config: &Config) -> 
         return Vec::new();
     };
     if !slice.ready_nodes.contains(&config.node.0) || !all.common.is_synced() {
+        return Vec::new();
+    }
+    // A failing kube-proxy fails the health check of every Service, maybe on all nodes, although it may have
+    // the rules. So do not wait for it.
+    if all.common.health.kube_proxy == ProxyHealth::Failing {
         return Vec::new();
     }
     let Some(service) = cluster.service(&slice.service) else { return Vec::new() };
@@ -76,13 +81,9 @@ pub(super) fn set_waiting_vips(
         for vip in eligible.own_vips() {
             let is_awaited =
                 health.awaited_endpoints.contains(&(eligible.service.key.clone(), vip));
-            let facts = ProxyFacts {
-                has_endpoint: if is_awaited { Some(false) } else { None },
-                works_here: health.proxy_start == ProxyStart::Over,
-                is_in_use: true,
-            };
+            let may_lack_rules = is_awaited || health.proxy_start != ProxyStart::Over;
             // Without another node, waiting would save no connection.
-            if !facts.can_serve() && has_other_node(eligible.nodes_for(vip), config) {
+            if may_lack_rules && has_other_node(eligible.nodes_for(vip), config) {
                 waiting.insert(vip);
             }
         }

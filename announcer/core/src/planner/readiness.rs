@@ -1,6 +1,7 @@
 //! Readiness of this node, for `/readyz`.
 
 use crate::model::state::State;
+use crate::model::state::health::Need;
 use crate::model::vip_groups::VipGroups;
 use crate::planner::Plan;
 use types::kubernetes::Role;
@@ -17,6 +18,11 @@ pub fn not_ready_reason(state: &State, plan: &Plan) -> Option<String> {
     let failed = plan.failed_checks.iter().filter(|check| check.is_blocking);
     let mut reasons = Vec::from_iter(not_announcing_reason(state, plan));
     reasons.extend(failed.map(ToString::to_string));
+    // The check of the sessions learns the peers from this plan, so its first result comes later.
+    let has_session_result = state.health.access.contains_key(&Need::FirstSessions);
+    if reasons.is_empty() && !plan.peers.is_empty() && !has_session_result {
+        reasons.push("connecting to the BGP peers".to_owned());
+    }
     (!reasons.is_empty()).then(|| reasons.join("; "))
 }
 

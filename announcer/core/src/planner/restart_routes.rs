@@ -57,7 +57,7 @@ pub(super) fn find(
     };
 
     // The kubelet reports a node as not ready before it stops the pods for a shutdown.
-    if plan.health.services >= NodeHealth::FAILING {
+    if state.cluster.node(&config.node).is_some_and(|node| node.health >= NodeHealth::FAILING) {
         return kept;
     }
     if config.services && !plan.incomplete {

@@ -102,7 +102,7 @@ pub(super) fn classify_services<'a>(
 /// Returns the nodes that may announce `service`, by the rules of kube-vip: externalTrafficPolicy Cluster needs an
 /// endpoint, ready or not; Local needs a serving endpoint on the node.
 pub(super) fn eligible_nodes(service: &Service, state: &State) -> Option<EligibleNodes> {
-    if state.cluster.endpoints_forbidden() {
+    if state.cluster.ignores_endpoints(service) {
         return Some(EligibleNodes::All);
     }
     let with_egress = nodes_with_egress(service, state);

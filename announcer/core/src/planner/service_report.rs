@@ -9,13 +9,14 @@ use crate::model::vip_groups::EligibleNodes;
 use crate::planner::candidates::{no_candidate_reason, set_candidates};
 use crate::planner::state::PlannerState;
 use crate::planner::{groups, service_eligibility};
-use crate::status::candidates::CandidatesStatus;
-use crate::status::{
-    MAX_ROUTED_NODES, RoutedAddressStatus, RoutedNodeStatus, ServiceReport, ServiceStatus,
-};
+use crate::status::ServiceReport;
+use crate::status::candidates::candidates_statuses;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::kubernetes::{Node, NodeName, Role, Service, ServiceKey};
+use types::node_status::candidates::CandidatesStatus;
+use types::node_status::problem::{NodeProblem, ProblemKind, ServiceCause};
+use types::node_status::{MAX_ROUTED_NODES, RoutedAddressStatus, RoutedNodeStatus, ServiceStatus};
 
 /// Returns all Services of type LoadBalancer that the watch delivers.
 pub(super) fn service_report(all: &PlannerState, config: &Config) -> ServiceReport {
@@ -26,8 +27,8 @@ pub(super) fn service_report(all: &PlannerState, config: &Config) -> ServiceRepo
         let mut status = ServiceStatus {
             service: service.key.to_string(),
             announced: reason.is_none(),
-            cause: reason.map(|(cause, _)| (*cause).to_owned()),
-            why: reason.map(|(_, why)| why.clone()),
+            cause: reason.map(|(cause, _)| *cause),
+            why: reason.map(|(_, problem)| problem.to_string()),
             port_mappings: Vec::new(),
         };
         all.features.add_port_mapping_statuses(&mut status, service, &all.vips_of(service));
@@ -46,7 +47,23 @@ pub(super) fn service_report(all: &PlannerState, config: &Config) -> ServiceRepo
         ..ServiceReport::default()
     };
     let failed_checks = assess(state, config, all.features.cloud_access()).failed_checks;
-    report.notes.extend(failed_checks.iter().map(ToString::to_string));
+    for check in failed_checks {
+        report.notes.push(check.to_string());
+        report.problems.push(NodeProblem::new(ProblemKind::FailedCheck, check.to_string()));
+    }
+    for (key, (cause, problem)) in reasons {
+        // A Service that is ignored, of another class or being deleted is not meant to be announced. A
+        // missing interface is a problem of the node, not of the Service.
+        if !matches!(
+            cause,
+            ServiceCause::Ignored
+                | ServiceCause::Class
+                | ServiceCause::Deleting
+                | ServiceCause::Interface
+        ) {
+            report.not_announced.entry(problem).or_default().push(key.clone());
+        }
+    }
     all.features.add_dhcp_leases_to_report(&mut report);
     report
 }
@@ -65,7 +82,7 @@ fn candidates(all: &PlannerState, config: &Config) -> Vec<CandidatesStatus> {
         service_eligibility::classify_services(state.cluster.services(), &resolver, all, config);
     set_candidates(&mut classified.without_endpoints, &resolver, state, config);
     classified.announced.append(&mut classified.without_endpoints);
-    CandidatesStatus::all(&classified.announced, state)
+    candidates_statuses(&classified.announced, state)
 }
 
 /// Returns the addresses that every node announces which can serve them; none where one owner is elected.
@@ -148,11 +165,11 @@ fn routed_node_status(node: &&Node) -> RoutedNodeStatus {
     }
 }
 
-/// Returns the reason for each Service that is not announced, as a label and as a sentence.
+/// Returns the reason for each Service that is not announced.
 fn not_announced_reasons<'a>(
     all: &'a PlannerState,
     config: &Config,
-) -> BTreeMap<&'a ServiceKey, (&'static str, String)> {
+) -> BTreeMap<&'a ServiceKey, (ServiceCause, NodeProblem)> {
     let state = &all.common;
     let pending: Vec<_> = state.pending_lists().collect();
     if !pending.is_empty() {
@@ -160,35 +177,39 @@ fn not_announced_reasons<'a>(
         return state
             .cluster
             .services()
-            .map(|service| (&service.key, ("starting", why.clone())))
+            .map(|service| (&service.key, without_remedy(ServiceCause::Starting, why.clone())))
             .collect();
     }
     let resolver = InterfaceResolver::new(state, config);
     let classified =
         service_eligibility::classify_services(state.cluster.services(), &resolver, all, config);
     let without_interface = groups::interface_errors_by_service(&classified, &resolver).into_iter();
-    let without_interface =
-        without_interface.map(|(key, error)| (key, ("interface", error.to_string())));
+    let without_interface = without_interface
+        .map(|(key, error)| (key, without_remedy(ServiceCause::Interface, error.to_string())));
     let without_endpoints = classified
         .without_endpoints
         .iter()
         .map(|eligible| (eligible.service, NotAnnouncedReason::NoEndpoints));
     let not_announced =
         classified.not_announced.into_iter().chain(without_endpoints).map(|(service, reason)| {
-            (&service.key, (reason.label(), reason.explanation(service, &config.class)))
+            (&service.key, (reason.label(), reason.problem(service, &config.class)))
         });
     let mut reasons: BTreeMap<_, _> = not_announced.chain(without_interface).collect();
     for eligible in &classified.announced {
         // Only what is certain: `doctor` makes this report without hearing any node.
         if let Some(why) = no_candidate_reason(eligible, |_| false, state, config) {
-            reasons.insert(&eligible.service.key, ("noCandidate", why));
+            reasons.insert(&eligible.service.key, without_remedy(ServiceCause::NoCandidate, why));
         }
         if let Some(pool) = &eligible.announcement().pool
             && !eligible.announcement().is_announced()
         {
             let why = format!("its pool {} has \"announce: none\"", pool.name);
-            reasons.insert(&eligible.service.key, ("ignored", why));
+            reasons.insert(&eligible.service.key, without_remedy(ServiceCause::Ignored, why));
         }
     }
     reasons
+}
+
+fn without_remedy(cause: ServiceCause, why: String) -> (ServiceCause, NodeProblem) {
+    (cause, NodeProblem::new(ProblemKind::NotAnnounced, why))
 }

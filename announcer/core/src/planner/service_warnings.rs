@@ -4,7 +4,9 @@
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
 use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
-use crate::model::problems::{NotAnnouncedReason, ServiceWarning, Warnings, add_warning};
+use crate::model::problems::{
+    ENDPOINTS_FORBIDDEN, NotAnnouncedReason, ServiceWarning, Warnings, add_warning,
+};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::control_plane_services::missing_pod_on_owner;
@@ -62,7 +64,8 @@ pub(super) fn warnings(
             add(eligible.service, &mut ignored_request_warnings(eligible).into_iter());
         }
     } else {
-        // Other nodes may not know that address, and leave the Service to the nodes of its pods.
+        // Only this node may know that the address has another purpose on this host. Other nodes leave the
+        // Service to the nodes of its pods, so this node has to warn if it is one of those.
         for (service, reason) in &classified.not_announced {
             let is_needed_here = || matches!(eligible_nodes(service, state), Some(EligibleNodes::Only(nodes)) if nodes.contains_key(&config.node));
             if matches!(reason, NotAnnouncedReason::HostAddress(_)) && is_needed_here() {
@@ -106,6 +109,7 @@ pub(super) fn warnings(
         let warnings = [
             unreachable.map(ServiceWarning::NotAnnounced),
             disputed::warning(eligible, state),
+            missing_right_warning(eligible.service, state).filter(|_| is_responsible),
             missing_pod_on_owner(eligible, state)
                 .filter(|_| is_responsible)
                 .map(ServiceWarning::NotAnnounced),
@@ -179,6 +183,17 @@ pub(super) fn ignored_request_warnings(eligible: &EligibleService<'_>) -> Vec<Se
         .collect()
 }
 
+/// Returns the warning for a Service that needs a pod on its node, while the role hides where its pods are.
+pub(super) fn missing_right_warning(service: &Service, state: &State) -> Option<ServiceWarning> {
+    if !state.cluster.lacks_right_for(service) {
+        return None;
+    }
+    Some(ServiceWarning::OfFeature {
+        reason: Reason::MissingRights,
+        message: ENDPOINTS_FORBIDDEN.to_owned(),
+    })
+}
+
 fn misspelt_annotation_warning(service: &Service) -> Option<ServiceWarning> {
     let message = service.options.misspelt_annotation.as_deref()?.to_owned();
     Some(ServiceWarning::OfFeature { reason: Reason::UnknownAnnotation, message })
@@ -202,7 +217,7 @@ pub(super) fn outside_subnets_warning(
         let mut of_family = own().filter(|address| Family::of(address.ip) == vip.family());
         of_family.any(|address| match address.subnet() {
             Some(subnet) => subnet.contains(&vip.ip()),
-            // As from DHCPv6, which does not tell the subnet.
+            // An address without a subnet, such as one from DHCPv6.
             None => {
                 address.is_host_prefix() && address.interface == *interface && !address.may_be_vip()
             }

@@ -98,13 +98,16 @@ fn deciding_vips(eligible: &EligibleService<'_>) -> Vec<Vip> {
     eligible.vips().filter(|vip| !eligible.placement.of_other_namespaces.contains(vip)).collect()
 }
 
-/// Returns `false` if the node `name` is known to have no kube-vip: its hellos would arrive, and none ever has.
+/// Returns `false` if the node `name` is known to have no kube-vip: its hellos would arrive, and none ever has, or none for long.
 pub(super) fn may_run_announcer(
     name: &NodeName,
     resolver: &InterfaceResolver<'_>,
     state: &State,
     config: &Config,
 ) -> bool {
+    if state.cluster.departed_nodes.contains(name) {
+        return false;
+    }
     if *name == config.node || state.cluster.once_heard_nodes().contains_key(name) {
         return true;
     }

@@ -82,6 +82,8 @@ impl<'a> Requester<'a> {
             !service.is_first_holder_of(vip),
             self.is_followed,
             !service.shared_addresses().is_empty(),
+            // A backup and `kubectl vip cleanup` keep the record, but not the status.
+            !service.has_in_status(vip) && !service.has_in_allocation_record(vip),
             service.created,
             self.key(),
         )
@@ -161,7 +163,8 @@ pub(super) fn conflicts<'a>(
         }
     }
     let mut refused = BTreeMap::new();
-    // Those that lose to an address in use go first, so that they keep nobody from another one.
+    // First refuse the Services that lose an address to one that already uses it, so that they do not keep
+    // other Services from their remaining addresses.
     for only_in_use in [true, false] {
         for (vip, rivals) in &shared {
             let mut users = AddressUsers::default();

@@ -4,7 +4,6 @@
 use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::interface_resolver::InterfaceResolver;
-use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::Plan;
 use crate::planner::service_eligibility::classify_services;
@@ -27,7 +26,7 @@ pub(super) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet
 
     // An owner hands over by hellos. Other nodes wait for the Lease, which is released after the routes are withdrawn.
     let mut others: BTreeSet<&NodeName> = state.cluster.once_heard_nodes().keys().collect();
-    others.retain(|name| can_replace_this_node(name, plan.health.services, state, config));
+    others.retain(|name| can_replace_this_node(name, plan.health.services, all, config));
     for (interface, groups) in &plan.vip_groups {
         let mut neighbors = others.clone();
         neighbors.retain(|name| state.cluster.was_heard_on(name, interface));
@@ -48,7 +47,7 @@ pub(super) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet
     // Without an election, nodes of other segments have their routes already.
     let resolver = InterfaceResolver::new(state, config);
     for node in state.cluster.nodes() {
-        if can_replace_this_node(&node.name, plan.health.services, state, config)
+        if can_replace_this_node(&node.name, plan.health.services, all, config)
             && may_run_announcer(&node.name, &resolver, state, config)
         {
             others.insert(&node.name);
@@ -69,10 +68,11 @@ pub(super) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet
 fn can_replace_this_node(
     name: &NodeName,
     own_health: NodeHealth,
-    state: &State,
+    all: &PlannerState,
     config: &Config,
 ) -> bool {
-    if *name == config.node {
+    let state = &all.common;
+    if *name == config.node || all.features.bgp_sessions.is_missing_only_on(name) {
         return false;
     }
     match state.cluster.node(name) {

@@ -36,6 +36,8 @@ pub enum Event {
     ControlPlaneConfigured(Option<ControlPlaneConfig>),
     /// This process is about to end, and the other programs of the node go on.
     RestartConfirmed(RestartScope),
+    /// This process is about to end, and so is the node.
+    NodeShutdownDetected,
     /// This process shuts down. Nothing new is taken over or announced from now on.
     ShutdownRequested,
 }
@@ -56,6 +58,7 @@ pub struct PlannerState {
     pub common: State,
     pub(super) features: Features,
     pub(super) restart: Option<RestartScope>,
+    pub(super) is_node_stopping: bool,
 }
 
 impl PlannerState {
@@ -63,7 +66,12 @@ impl PlannerState {
     #[must_use]
     pub fn new(config: &Config) -> Self {
         let common = State { cluster: Cluster::new(config), ..State::default() };
-        Self { features: Features::new(config, &common.cluster), common, restart: None }
+        Self {
+            features: Features::new(config, &common.cluster),
+            common,
+            restart: None,
+            is_node_stopping: false,
+        }
     }
 
     /// Applies an event, and returns what has to be planned again.
@@ -98,6 +106,10 @@ impl PlannerState {
                 self.restart = Some(scope);
                 return Affected::NODE;
             }
+            Event::NodeShutdownDetected => {
+                self.is_node_stopping = true;
+                return Affected::NODE;
+            }
             Event::ShutdownRequested => {
                 self.common.shutting_down = true;
                 Affected::Everything
@@ -123,7 +135,7 @@ impl PlannerState {
         let has_other_peers = before.peers().ne(cluster.pools.peers());
         let mut changed = Vec::new();
         for service in cluster.services() {
-            // The pools decide which addresses it has at all.
+            // For a Service of a followed class, the pools decide which of its addresses count at all.
             if cluster.is_followed(service) {
                 changed.push(service.key.clone());
             }

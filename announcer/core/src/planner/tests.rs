@@ -18,6 +18,7 @@ use super::*;
 use crate::model::hello::GroupId;
 use crate::model::host_network::NetworkEvent;
 use crate::model::interface::InterfaceName;
+use crate::model::proxy_readiness::ProxyHealth;
 use crate::model::state::health::HealthEvent;
 use crate::model::vip_groups::{EligibleNodes, VipGroup};
 use crate::planner::state::Event;
@@ -140,7 +141,7 @@ fn has_emptied_for_name(state: &PlannerState, written: &Plan) -> bool {
 
 /// An event that leads to a plan and changes nothing in it.
 fn unrelated() -> Event {
-    Event::Health(HealthEvent::KubeProxyHealthChanged(true))
+    Event::Health(HealthEvent::KubeProxyHealthChanged(ProxyHealth::Serving))
 }
 
 /// Returns the plan after `events` that all arrive `seconds` after the start.

@@ -2,12 +2,12 @@
 
 use crate::model::interface::InterfaceName;
 use crate::port_mapping::record::{MappingKey, MappingSpec, Outcomes, parse_record};
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::Range;
 use types::address::Vip;
 use types::kubernetes::Service;
+use types::node_status::features::PortMappingStatus;
 
 /// Source ports of requests from a VIP. They are fixed because the port filter is stateless and has to let the answers
 /// in, and lie above the ephemeral ports of Linux and the node ports of Kubernetes.
@@ -23,22 +23,6 @@ pub struct PlannedMapping {
     pub spec: MappingSpec,
     /// Interface to the router; `None` if this node does not have the VIP, and so must not ask.
     pub interface: Option<InterfaceName>,
-}
-
-/// A port of a Service on the router.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct PortMappingStatus {
-    /// VIP, port and transport protocol, such as `192.0.2.10:80/TCP`.
-    pub internal: String,
-    /// Address that clients outside connect to.
-    pub external_address: Option<IpAddr>,
-    /// Port that they connect to, if it is forwarded.
-    pub external_port: Option<u16>,
-    /// `PCP`, `NAT-PMP` or `UPnP`, if it is forwarded.
-    pub method: Option<String>,
-    /// What is wrong and what to do. Only the owner knows it.
-    pub problem: Option<String>,
 }
 
 /// Returns the mappings of `service`: as the router has answered this node, else as the Service records them.

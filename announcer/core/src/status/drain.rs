@@ -2,11 +2,12 @@
 //! ranking of the running election, as its status reports it.
 
 use crate::election::report::NoSuccessorReason;
-use crate::status::{RoutedAddressStatus, Status, VipGroupStatus, former_names};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use types::kubernetes::{NodeHealth, Role};
+use types::node_status::former_names;
+use types::node_status::{RoutedAddressStatus, Status, VipGroupStatus};
 
 /// Addresses of a node, and where each would go.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

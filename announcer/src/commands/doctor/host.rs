@@ -8,13 +8,13 @@ use announcer_core::fence::scope::has_layer2_group;
 use announcer_core::kernel_features::KernelFeature;
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::planner::Plan;
-use announcer_core::status::Status;
 use shared::http_admin::{HttpGetError, http_get};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::timeout;
+use types::node_status::Status;
 
 /// Programs that announce addresses, by the name of their process.
 const OTHER_PROGRAMS: [(&str, &str); 2] =

@@ -221,7 +221,8 @@ struct RbacRule {
 /// Returns the rights in the rules that `kube-vip manifest rbac` prints with the same settings.
 pub(super) fn needed_permissions(daemon_config: &DaemonConfig) -> BTreeSet<Permission> {
     let mut options = rbac_options(daemon_config, RbacScope::Cluster);
-    // Without tenants only some pools need this right, and their Services say when it is missing.
+    // Without tenants, only some pools need the right to read their ConfigMap, and their Services report when
+    // it is missing.
     if daemon_config.planner.tenant_pools.is_none() {
         options.pools = None;
     }
@@ -253,11 +254,36 @@ pub(super) fn needed_permissions(daemon_config: &DaemonConfig) -> BTreeSet<Permi
     permissions
 }
 
-/// Returns `permission` if this identity does not have it.
+/// Returns `permission` if this identity has neither it nor its substitute.
 async fn permission_if_denied(
     reviews: &Api<SelfSubjectAccessReview>,
     permission: Permission,
 ) -> Result<Option<Permission>, String> {
+    for sufficient in [permission.clone()].into_iter().chain(substitute(permission.clone())) {
+        if !is_denied(reviews, &sufficient).await? {
+            return Ok(None);
+        }
+    }
+    Ok(Some(permission))
+}
+
+/// Returns the right in the roles of the original that kube-vip uses if it lacks `permission`.
+fn substitute(permission: Permission) -> Option<Permission> {
+    match permission.resource.as_str() {
+        "endpointslices" => Some(Permission {
+            group: String::new(),
+            resource: "endpoints".to_owned(),
+            ..permission
+        }),
+        "services/status" => Some(Permission { verb: "update".to_owned(), ..permission }),
+        _ => None,
+    }
+}
+
+async fn is_denied(
+    reviews: &Api<SelfSubjectAccessReview>,
+    permission: &Permission,
+) -> Result<bool, String> {
     let (resource, subresource) = match permission.resource.split_once('/') {
         Some((resource, subresource)) => (resource.to_owned(), Some(subresource.to_owned())),
         None => (permission.resource.clone(), None),
@@ -277,9 +303,9 @@ async fn permission_if_denied(
     };
     let review = SelfSubjectAccessReview { spec, ..SelfSubjectAccessReview::default() };
     match reviews.create(&PostParams::default(), &review).await {
-        Ok(answer) => Ok(answer.status.filter(|status| !status.allowed).map(|_| permission)),
+        Ok(answer) => Ok(answer.status.is_some_and(|status| !status.allowed)),
         // A ServiceAccount that may not create access reviews may still have the permission.
-        Err(kube::Error::Api(status)) if status.code == 403 => Ok(None),
+        Err(kube::Error::Api(status)) if status.code == 403 => Ok(false),
         Err(error) => Err(explain(&error)),
     }
 }

@@ -44,6 +44,7 @@ fn facts() -> Facts {
             prefix_len: 24,
             owner: AddressOwner::OtherProgram,
             is_temporary: false,
+            is_permanent: false,
         })),
         Event::Network(NetworkEvent::DefaultInterfaceChanged(Some(eth0.clone()))),
         Event::Network(NetworkEvent::InterfacesSynced),

@@ -116,6 +116,7 @@ pub(crate) fn prerequisites(setting: &Setting) -> Vec<(String, String)> {
     let of_cloud: &[_] = match setting.name() {
         "poolsNamespace" | "poolsConfigMap" => &[("tenant_isolation", "true")],
         "providerID" => &[("vip_cloud_api_file", "/etc/kube-vip-cloud/api.yaml")],
+        "servicesLeaderElection" => &[("vip_arp", "false"), ("vip_leaderelection", "true")],
         name if name == "provider-config" || name.starts_with("metal") => &[("vip_metal", "true")],
         _ => &[],
     };

@@ -53,6 +53,7 @@ fn host_address(link: &str, ip: &str, owner: AddressOwner) -> HostAddress {
         prefix_len: 32,
         owner,
         is_temporary: false,
+        is_permanent: false,
     }
 }
 
@@ -89,7 +90,8 @@ fn only_our_mark_makes_an_address_ours() {
 fn permanent_marked_address_belongs_to_original_kube_vip() {
     let mut kernel_state = kernel_state_of([interface_updated(link(2, "eth0"))]);
     let permanent = KernelAddress { permanent: true, ..address(2, "192.0.2.7", Some(248)) };
-    let expected = host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram);
+    let mut expected = host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram);
+    expected.is_permanent = true;
     assert_eq!(
         kernel_state.apply(NetlinkEvent::AddressUpdated(permanent)),
         [NetworkEvent::AddressUpdated(expected)]

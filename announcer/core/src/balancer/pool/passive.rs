@@ -4,8 +4,9 @@
 //! each interval it gets one new flow as a trial.
 
 use super::BackendPool;
-use crate::balancer::{BackendState, CheckKind};
+use crate::balancer::CheckKind;
 use std::net::SocketAddr;
+use types::node_status::features::BackendState;
 use types::state_machine::Time;
 
 /// What has become of a flow.

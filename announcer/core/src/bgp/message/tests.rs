@@ -5,7 +5,7 @@ mod routers;
 use crate::bgp::message::*;
 use crate::bgp::open::{ForwardingState, GracefulRestart};
 use crate::bgp::update::encode::{LocalAddresses, encode_updates};
-use crate::model::bgp_peer::{BgpRole, RouterId};
+use crate::model::bgp_peer::RouterId;
 use ipnet::IpNet;
 use proptest::collection::{btree_map, btree_set, vec};
 use proptest::prelude::*;
@@ -14,6 +14,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 use types::address::Family;
 use types::bgp::community::{Community, ExtendedCommunity, LargeCommunity};
+use types::bgp::peer_options::BgpRole;
 use types::bgp::{AsNumber, Attributes};
 
 fn family() -> impl Strategy<Value = Family> {

@@ -14,6 +14,7 @@ fn pings_need_a_service_and_begin_with_the_next_node() {
             name: name(number),
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
+            exclusion: None,
             labels: Labels::default(),
             addresses: vec![IpAddr::from([198, 51, 100, number])],
         })
@@ -53,6 +54,7 @@ fn node_is_not_pinged_at_a_vip() {
             name: NodeName(name.to_owned()),
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
+            exclusion: None,
             labels: Labels::default(),
             addresses,
         }));
@@ -71,6 +73,7 @@ fn node_is_pinged_at_an_address_that_another_load_balancer_reports() {
         name: NodeName("n2".to_owned()),
         health: NodeHealth::HEALTHY,
         service_labels: BTreeMap::new(),
+        exclusion: None,
         labels: Labels::default(),
         addresses: vec![address],
     }));

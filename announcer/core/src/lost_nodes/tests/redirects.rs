@@ -151,14 +151,16 @@ fn redirect_ends_at_once_when_the_pod_is_back() {
 #[test]
 fn missing_controller_and_cilium_are_reported() {
     let mut simulation = Simulation::with_controller();
-    assert_eq!(simulation.plan.controllers.problems, [] as [String; 0]);
+    assert_eq!(simulation.plan.controllers.problems, []);
     simulation.add_service("traefik/traefik", true, &[]);
-    assert!(simulation.plan.controllers.problems[0].contains("traefik/traefik does not exist"));
+    assert!(
+        simulation.plan.controllers.problems[0].cause.contains("traefik/traefik does not exist")
+    );
     simulation.add_service("traefik/traefik", true, &[(1, CONTROLLER)]);
     let name = InterfaceName("cilium_host".to_owned());
     let interface = Interface { name, index: 9, mac: None, carrier: true };
     simulation.apply(Event::Network(NetworkEvent::InterfaceUpdated(interface)));
-    assert!(simulation.plan.controllers.problems[0].starts_with("Cilium"));
+    assert!(simulation.plan.controllers.problems[0].cause.starts_with("Cilium"));
     assert_eq!(simulation.redirects(), []);
 }
 
@@ -179,6 +181,7 @@ fn redirect_lasts_beyond_90_seconds_only_while_the_node_is_not_ready() {
             name: name(3),
             health,
             service_labels: BTreeMap::new(),
+            exclusion: None,
             labels: Default::default(),
             addresses: Vec::new(),
         };

@@ -32,6 +32,7 @@ fn nodes_on_link_are_those_in_its_subnets() {
             prefix_len,
             owner: AddressOwner::OtherProgram,
             is_temporary: false,
+            is_permanent: false,
         }))
     };
     let node = |name: &str, ip: &str| {
@@ -39,6 +40,7 @@ fn nodes_on_link_are_those_in_its_subnets() {
             name: NodeName(name.to_owned()),
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
+            exclusion: None,
             labels: Labels::default(),
             addresses: vec![ip.parse().unwrap()],
         }))
@@ -218,7 +220,7 @@ fn endpoints_trigger_plan_only_if_address_depends_on_them() {
 
 fn address(interface: &str, ip: &str, owner: AddressOwner) -> HostAddress {
     let (interface, ip) = (InterfaceName(interface.to_owned()), ip.parse().unwrap());
-    HostAddress { interface, ip, prefix_len: 32, owner, is_temporary: false }
+    HostAddress { interface, ip, prefix_len: 32, owner, is_temporary: false, is_permanent: false }
 }
 
 #[test]

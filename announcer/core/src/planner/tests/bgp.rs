@@ -2,9 +2,7 @@
 
 use super::*;
 use crate::bgp::peers::router_id_from_name;
-use crate::model::bgp_peer::{
-    NextHopMode, NextHops, PeerName, PeerOptions, PeerSpec, UpdateSource,
-};
+use crate::model::bgp_peer::{NextHopMode, NextHops, PeerName, PeerSpec, UpdateSource};
 use crate::model::config::{Aggregates, BgpConfig, OwnershipMode, PeerSource, RouterIdSource};
 use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress};
@@ -13,6 +11,7 @@ use crate::model::vip_groups::Ownership;
 use std::net::IpAddr;
 use std::time::Duration;
 use types::bgp::AsNumber;
+use types::bgp::peer_options::PeerOptions;
 use types::hash::hash64;
 use types::kubernetes::Role;
 
@@ -55,6 +54,7 @@ fn state_with_addresses(addresses: &[(&str, bool)]) -> PlannerState {
             prefix_len: length,
             owner: AddressOwner::OtherProgram,
             is_temporary: *is_temporary,
+            is_permanent: false,
         };
         state.apply(Event::Network(NetworkEvent::AddressUpdated(address)));
     }

@@ -31,6 +31,7 @@ fn three_racks() -> PlannerState {
             name: NodeName(format!("n{number}")),
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
+            exclusion: None,
             labels: Labels::new([("rack", rack)]),
             addresses: vec![format!("192.0.2.{number}").parse().unwrap()],
         };
@@ -42,6 +43,7 @@ fn three_racks() -> PlannerState {
         prefix_len: 24,
         owner: AddressOwner::OtherProgram,
         is_temporary: false,
+        is_permanent: false,
     })));
     state
 }
@@ -137,6 +139,7 @@ fn address_outside_the_subnet_of_the_nodes_starts_the_exchange() {
             prefix_len: 24,
             owner: AddressOwner::OtherProgram,
             is_temporary: false,
+            is_permanent: false,
         })));
         let web = service("web", address);
         state.apply(endpoint(&web));

@@ -128,6 +128,7 @@ fn host_address_is_rejected_and_not_announced() {
             prefix_len: length,
             owner: AddressOwner::OtherProgram,
             is_temporary: false,
+            is_permanent: false,
         };
         state.apply(Event::Network(NetworkEvent::AddressUpdated(address)));
     }

@@ -6,6 +6,7 @@ use crate::dns::ResolvedNames;
 use crate::model::config::OwnershipMode;
 use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress, Interface};
+use crate::model::state::health::{HealthEvent, Need};
 use crate::model::state::ownership::OwnershipEvent;
 use crate::model::traffic_rules::OpenPorts;
 use crate::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
@@ -16,7 +17,7 @@ use proptest::collection::vec;
 use proptest::sample::select;
 use types::address::MacAddress;
 use types::bgp::service_annotations::ServiceBgpAttributes;
-use types::kubernetes::Ingress;
+use types::kubernetes::{Access, Ingress};
 
 /// A node whose elections and kernel do at once what the plan asks for, and the API server.
 struct Node {
@@ -49,6 +50,7 @@ impl Node {
             prefix_len: 64,
             owner: AddressOwner::OtherProgram,
             is_temporary: false,
+            is_permanent: false,
         };
         let more = [
             interface("eth1", Some(2), true),
@@ -59,6 +61,7 @@ impl Node {
         let events = start().into_iter().chain(more).chain([
             Event::Network(NetworkEvent::AddressUpdated(address)),
             Event::Feature(FeatureEvent::ServiceNames(names)),
+            Event::Health(HealthEvent::AccessChanged(Need::FirstSessions, Access::Confirmed)),
         ]);
         Self { state: state_after(events.collect()), config }
     }

@@ -111,6 +111,7 @@ fn bgp_identifier_stays_when_its_address_goes() {
         prefix_len: 24,
         owner: AddressOwner::OtherProgram,
         is_temporary: false,
+        is_permanent: false,
     };
     let known =
         start().into_iter().chain([Event::Network(NetworkEvent::AddressUpdated(address.clone()))]);

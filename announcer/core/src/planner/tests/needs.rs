@@ -1,9 +1,11 @@
 //! What follows from the checks for the health and the readiness of this node.
 
+use super::bgp::config_for_all_nodes;
 use super::control_plane::control_plane_config;
 use super::{config, start, state_after};
 use crate::model::config::{Config, OwnershipMode};
 use crate::model::needs::{CloudAccess, assess};
+use crate::model::proxy_readiness::ProxyHealth;
 use crate::model::state::health::{HealthEvent, Need, ServerHealth};
 use crate::planner::plan;
 use crate::planner::readiness::not_ready_reason;
@@ -32,7 +34,7 @@ fn failed_check_is_in_readiness_and_status_with_its_reason() {
         (Need::Ports, HealthEvent::AccessChanged(Need::Ports, Access::Lost)),
         (Need::HealthUrl, HealthEvent::ControlPlaneHealthChecked(false)),
         (Need::Api, HealthEvent::AccessChanged(Need::Api, Access::Lost)),
-        (Need::KubeProxy, HealthEvent::KubeProxyHealthChanged(false)),
+        (Need::KubeProxy, HealthEvent::KubeProxyHealthChanged(ProxyHealth::Failing)),
     ] {
         let state = checked([
             HealthEvent::ServerHealthChanged(ServerHealth::Healthy),
@@ -44,6 +46,15 @@ fn failed_check_is_in_readiness_and_status_with_its_reason() {
         assert!(reason.contains(&expected), "{reason}");
         assert!(service_report(&state, &config).notes.contains(&expected));
     }
+}
+
+#[test]
+fn node_with_peers_is_not_ready_before_its_sessions_are_checked() {
+    let config = config_for_all_nodes();
+    let reason = |state: PlannerState| not_ready_reason(&state.common, &plan(&state, &config));
+    assert_eq!(reason(checked([])).as_deref(), Some("connecting to the BGP peers"));
+    let established = HealthEvent::AccessChanged(Need::FirstSessions, Access::Confirmed);
+    assert_eq!(reason(checked([established])), None);
 }
 
 #[test]
@@ -112,7 +123,7 @@ fn node_without_bgp_session_yields_only_elected_addresses() {
         Config { arp: false, ownership_mode: OwnershipMode::AllNodes, ..control_plane_config() };
     let health = plan(&state, &config).health;
     assert_eq!(health.control_plane_access, Access::Lost);
-    assert_eq!(health.services_access, Access::Unsure);
+    assert_eq!(health.ignoring_bgp().services_access, Access::Confirmed);
 }
 
 #[test]
@@ -148,4 +159,32 @@ fn lost_bgp_session_does_not_count_for_a_layer2_pool() {
         assert_eq!(health.services_access, for_routes);
         assert_eq!(health.ignoring_bgp().services_access, api);
     }
+}
+
+#[test]
+fn excluded_node_keeps_its_routes_beside_a_node_that_no_router_peers_with() {
+    let config = Config { arp: false, ownership_mode: OwnershipMode::AllNodes, ..config() };
+    let health = |session| {
+        let state = checked([
+            HealthEvent::AccessChanged(Need::Api, Access::Confirmed),
+            HealthEvent::AccessChanged(Need::BgpSession, session),
+        ]);
+        plan(&state, &config).health
+    };
+    let role = types::kubernetes::Role::Services;
+    let mut excluded = health(Access::Confirmed);
+    excluded.services = types::kubernetes::NodeHealth::EXCLUDED;
+    assert!(excluded.yields_to(health(Access::Confirmed), role));
+    assert!(!excluded.yields_to(health(Access::Lost), role));
+    // The node without a session keeps its routes, too, so that they are there when it gets one.
+    assert!(!health(Access::Lost).ignoring_bgp().yields_to(health(Access::Confirmed), role));
+}
+
+#[test]
+fn kube_proxy_that_failed_and_is_removed_leaves_the_pod_ready() {
+    let state = checked(
+        [ProxyHealth::Failing, ProxyHealth::Silent].map(HealthEvent::KubeProxyHealthChanged),
+    );
+    let failed = plan(&state, &config()).failed_checks;
+    assert!(matches!(&failed[..], [check] if !check.is_blocking), "{failed:?}");
 }

@@ -22,6 +22,7 @@ impl Fixture {
             prefix_len: 24,
             owner: AddressOwner::OtherProgram,
             is_temporary: false,
+            is_permanent: false,
         };
         let mut fixture = Self { planner: Planner::new(config), web, seconds: 0, writes: 0 };
         fixture.input(start());

@@ -174,6 +174,7 @@ fn only_the_first_nodes_report_that_they_lack_the_interface() {
             name: NodeName(name),
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
+            exclusion: None,
             labels: Default::default(),
             addresses: Default::default(),
         };

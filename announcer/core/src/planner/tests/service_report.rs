@@ -1,6 +1,7 @@
 //! Reasons why Services are not announced.
 
 use super::*;
+use types::node_status::problem::ServiceCause;
 
 #[test]
 fn unannounced_service_has_a_reason() {
@@ -32,7 +33,12 @@ fn unannounced_service_has_a_reason() {
         planner.handle_input(Time::START, endpoint);
     }
     let causes = |planner: &Planner| -> Vec<_> {
-        planner.service_report().services.into_iter().map(|entry| entry.cause).collect()
+        planner
+            .service_report()
+            .services
+            .into_iter()
+            .map(|entry| Some(entry.cause?.to_string()))
+            .collect()
     };
     assert_eq!(causes(&planner), vec![Some("starting".to_owned()); services.len()]);
     start().into_iter().for_each(|event| drop(planner.handle_input(Time::START, event)));
@@ -66,7 +72,7 @@ fn unsupported_only_mode_announces_nothing() {
         planner.handle_input(Time::START, event);
     }
     let [report] = planner.service_report().services.try_into().unwrap();
-    assert_eq!(report.cause.as_deref(), Some("modeUnsupported"));
+    assert_eq!(report.cause, Some(ServiceCause::ModeUnsupported));
     assert!(report.why.unwrap().starts_with("WireGuard is not supported yet"));
 }
 

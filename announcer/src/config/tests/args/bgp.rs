@@ -1,9 +1,10 @@
 //! BGP options, as kube-vip's manifests and configuration files set them, and new ones.
 
 use super::*;
-use announcer_core::model::bgp_peer::{PeerDistance, PeerSpec, RouterId};
+use announcer_core::model::bgp_peer::{PeerSpec, RouterId};
 use announcer_core::model::config::{BgpConfig, PeerSource, RouterIdSource};
 use types::bgp::Password;
+use types::bgp::peer_options::PeerDistance;
 
 /// The relevant variables of kube-vip's generated DaemonSet with BGP.
 const DAEMONSET: &[(&str, &str)] = &[

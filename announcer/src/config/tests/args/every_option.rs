@@ -84,6 +84,8 @@ fn explicit_default_is_the_same_as_no_value() {
             // An interval that is set holds for many addresses, too.
             assert!(!config.arp_interval.is_configured);
             config.arp_interval.is_configured = setting.variable == "vip_arpRate";
+            // Setting svc_leaderelection explicitly turns off the note that recommends it.
+            config.notes.retain(|_| setting.variable != "svc_leaderelection");
         }
         assert_eq!(by_variable(setting, setting.default), unset, "{setting:?}");
     }

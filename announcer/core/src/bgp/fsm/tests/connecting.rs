@@ -4,12 +4,13 @@ use crate::bgp::message::{BgpMessage, KEEPALIVE};
 use crate::bgp::notification::{ErrorCode, Notification};
 use crate::bgp::open::{Capability, Open};
 use crate::bgp::session_status::{CloseReason, SessionState};
-use crate::model::bgp_peer::{BgpRole, RouterId};
+use crate::model::bgp_peer::RouterId;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 use types::address::Family;
 use types::bgp::AsNumber;
+use types::bgp::peer_options::BgpRole;
 
 /// Returns the start times of all attempts in the next minutes, in milliseconds.
 fn attempts(harness: &mut SessionHarness, minutes: u64) -> Vec<u128> {

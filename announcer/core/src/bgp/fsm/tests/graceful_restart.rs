@@ -5,11 +5,11 @@ use crate::bgp::fsm::{ConnectionId, PeerInput, PreviousSpeaker, SessionEvent, Se
 use crate::bgp::message::{BgpMessage, KEEPALIVE};
 use crate::bgp::open::{ForwardingState, GracefulRestart, Open};
 use crate::bgp::session_status::{CloseReason, SessionState};
-use crate::model::bgp_peer::Bfd;
 use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::time::Duration;
 use types::address::Family;
+use types::bgp::peer_options::Bfd;
 
 /// Returns the graceful restart capability that the session sends on a new connection, then loses the connection.
 fn sent_graceful_restart(harness: &mut SessionHarness) -> GracefulRestart {

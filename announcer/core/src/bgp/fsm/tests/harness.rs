@@ -9,12 +9,13 @@ use crate::bgp::routes::Routes;
 use crate::bgp::session_status::SessionState;
 use crate::bgp::update::decode::ReceivedUpdate;
 use crate::bgp::update::encode::{LocalAddresses, encode_updates};
-use crate::model::bgp_peer::{NextHops, PeerConfig, PeerName, PeerOptions, RouterId, UpdateSource};
+use crate::model::bgp_peer::{NextHops, PeerConfig, PeerName, RouterId, UpdateSource};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::Family;
+use types::bgp::peer_options::PeerOptions;
 use types::bgp::{AsNumber, Attributes};
 use types::state_machine::{StateMachine, Time};
 

@@ -1,9 +1,10 @@
 use super::*;
-use crate::model::bgp_peer::{BgpRole, MULTIHOP_DISTANCE, NextHopMode, NextHops, PeerDistance};
+use crate::model::bgp_peer::{NextHopMode, NextHops};
 use std::net::IpAddr;
 use std::num::NonZeroU8;
 use std::time::Duration;
 use types::bgp::community::Community;
+use types::bgp::peer_options::{BgpRole, MULTIHOP_DISTANCE, PeerDistance};
 use types::bgp::{AsNumber, Password};
 
 fn parse_peers(text: &str) -> Result<Vec<PeerSpec>, String> {
@@ -114,4 +115,36 @@ fn passwords_in_peers_are_detected() {
     assert!(contains_password("192.0.2.1:65000::false,[fd00::1]:65000:x"));
     assert!(contains_password(r#"[{"address": "192.0.2.1", "password": "x"}]"#));
     assert!(contains_password("[{"), "it cannot be parsed");
+}
+
+#[test]
+fn each_option_has_the_same_spelling_and_meaning_as_in_the_config_map() {
+    for name in PEER_OPTIONS.into_iter().filter(|name| !matches!(*name, "as" | "bfd")) {
+        let value = match name {
+            "multihop" | "graceful-notification" => "true",
+            "role" => "customer",
+            "communities" => "no-export",
+            "bfd-receive-interval" | "bfd-transmit-interval" => "50ms",
+            _ => "2",
+        };
+        let yaml = format!("{{address: 192.0.2.1, as: 65000, bfd: true, {name}: {value}}}");
+        let expected = types::pools::NamedPeer::parse("tor", &yaml).unwrap().options;
+        assert_eq!(one(&format!("192.0.2.1:65000::::bfd=true;{name}={value}")).options, expected);
+        assert_ne!(one("192.0.2.1:65000::::bfd=true").options, expected, "{name}");
+    }
+}
+
+#[test]
+fn values_and_names_of_earlier_versions_keep_their_meaning() {
+    let options = one("unnumbered:eth0:0::T::local_pref=7;bfd_receive_interval=90000").options;
+    assert_eq!((options.peer_as, options.distance, options.bfd), (None, MULTIHOP_DISTANCE, None));
+    assert_eq!(options.attributes.local_preference, Some(7));
+}
+
+#[test]
+fn password_in_the_place_of_another_field_is_not_quoted() {
+    for text in ["192.0.2.1:s3cret", "192.0.2.1:1::s3cret", "192.0.2.1:1:::s3\"cret"] {
+        let error = parse_peers(text).unwrap_err();
+        assert!(!error.contains("cret"), "{error}");
+    }
 }

@@ -7,6 +7,7 @@ use crate::dns::{LookupError, ResolvedNames};
 use crate::model::hello::{Epoch, GroupId, GroupName};
 use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
+use crate::model::proxy_readiness::ProxyHealth;
 use crate::model::reserved_addresses::{NodeAddressKind, ReservedAddressEvent};
 use crate::model::state::cluster::ClusterEvent;
 use crate::model::state::health::{HealthEvent, ServerHealth};
@@ -146,7 +147,9 @@ pub(crate) fn subject(event: &Event) -> Subject {
         Event::ControlPlaneAddressesResolved(_) => Subject::ControlPlane,
         Event::ControlPlaneConfigured(_) => Subject::ControlPlaneConfig,
         Event::PeerVipsChecked(_) => Subject::PeerVips,
-        Event::RestartConfirmed(_) | Event::ShutdownRequested => once(),
+        Event::RestartConfirmed(_) | Event::NodeShutdownDetected | Event::ShutdownRequested => {
+            once()
+        }
     }
 }
 
@@ -178,6 +181,7 @@ fn cluster_subject(event: &ClusterEvent) -> Option<Subject> {
         },
         ClusterEvent::ServicesSynced
         | ClusterEvent::EndpointSlicesSynced
+        | ClusterEvent::EndpointsSynced
         | ClusterEvent::EndpointSlicesForbidden
         | ClusterEvent::NodesSynced
         | ClusterEvent::NodesForbidden
@@ -218,7 +222,7 @@ pub(crate) fn event() -> impl Strategy<Value = Event> {
         1 => "[0-9a-f]{8}-[0-9a-f]{4}".prop_map(ClusterEvent::ClusterIdentified).prop_map(Event::Cluster),
         1 => api_server_health().prop_map(HealthEvent::ServerHealthChanged).prop_map(Event::Health),
         1 => any::<bool>().prop_map(HealthEvent::ControlPlaneHealthChecked).prop_map(Event::Health),
-        1 => any::<bool>().prop_map(HealthEvent::KubeProxyHealthChanged).prop_map(Event::Health),
+        1 => proptest::sample::select(vec![ProxyHealth::Serving, ProxyHealth::Failing, ProxyHealth::Silent]).prop_map(HealthEvent::KubeProxyHealthChanged).prop_map(Event::Health),
         1 => control_plane().prop_map(Event::ControlPlaneAddressesResolved),
         1 => "[a-z]{4}".prop_map(|value| Event::Feature(FeatureEvent::BgpPeers(Err(value)))),
         2 => port_mappings().prop_map(FeatureEvent::PortMapping).prop_map(Event::Feature),
@@ -516,6 +520,7 @@ fn node() -> impl Strategy<Value = Node> {
         name: NodeName(name.to_owned()),
         health: NodeHealth(health),
         service_labels: provides,
+        exclusion: None,
         labels: Labels::default(),
         addresses: Vec::new(),
     })
@@ -573,7 +578,14 @@ fn address() -> impl Strategy<Value = HostAddress> {
                 (false, true) => 24,
                 (false, false) => 64,
             };
-            HostAddress { interface, ip, prefix_len: length, owner, is_temporary }
+            HostAddress {
+                interface,
+                ip,
+                prefix_len: length,
+                owner,
+                is_temporary,
+                is_permanent: false,
+            }
         },
     )
 }

@@ -1,0 +1,88 @@
+//! Tells a restart of kube-vip from a reboot of the node: in a reboot its other programs get SIGTERM, too.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// Time for which the other programs have to outlive the signal.
+pub const OBSERVATION_TIME: Duration = Duration::from_secs(1);
+
+/// Another program of the node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Program {
+    /// The kubelet.
+    Kubelet,
+    /// kube-proxy.
+    KubeProxy,
+    /// The API server.
+    ApiServer,
+}
+
+/// Why kube-vip has got its signal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StopCause {
+    /// The other programs go on.
+    Restart,
+    /// Another program has ended, too.
+    NodeShutdown,
+    /// No other program was seen, kube-proxy alone has ended, or the Node is not ready.
+    /// Layer 2 addresses stay, since other nodes probe the kernel. Nothing checks a route, so routes go.
+    Unknown,
+}
+
+/// The programs that have to go on: those that ran before the signal, and those that have answered since.
+#[derive(Debug)]
+pub struct ExpectedPrograms(pub BTreeSet<Program>);
+
+impl ExpectedPrograms {
+    /// Records which programs answer at the time `since_signal`. Returns the cause, once that is known.
+    pub fn record(
+        &mut self,
+        since_signal: Duration,
+        answering: &BTreeSet<Program>,
+    ) -> Option<StopCause> {
+        self.0.extend(answering);
+        if self.0.is_empty() {
+            return Some(StopCause::Unknown);
+        }
+        // An upgrade of the cluster replaces kube-proxy at any moment. A reboot would end the kubelet, too.
+        if answering.contains(&Program::Kubelet)
+            && self.0.difference(answering).eq([&Program::KubeProxy])
+        {
+            return (since_signal >= OBSERVATION_TIME).then_some(StopCause::Unknown);
+        }
+        if self.0 != *answering {
+            return Some(StopCause::NodeShutdown);
+        }
+        (since_signal >= OBSERVATION_TIME).then_some(StopCause::Restart)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use proptest::sample::select;
+
+    proptest! {
+        /// The node has some of the programs. Each ends so many rounds of 100 ms after the signal.
+        #[test]
+        fn signal_is_a_restart_only_if_all_programs_outlive_it(
+            ends in prop::collection::btree_map(select(vec![Program::Kubelet, Program::KubeProxy, Program::ApiServer]), 0..40_u32, 0..=3),
+            were_known: bool,
+        ) {
+            let running = |round| ends.keys().copied().filter(|program| ends[program] > round).collect();
+            // One that has ended before the signal can only be missed if it was known.
+            let known = ends.keys().copied().filter(|program| were_known || ends[program] == 0);
+            let mut expected = ExpectedPrograms(known.collect());
+            let verdict = (0..=10).find_map(|round| expected.record(Duration::from_millis(100) * round, &running(round)));
+            let has_only_proxy_ended = ends.iter().all(|(program, end)| *end > 10 || *program == Program::KubeProxy);
+            let cause = match ends.values().min() {
+                None => StopCause::Unknown,
+                Some(0..=10) if has_only_proxy_ended && ends.contains_key(&Program::Kubelet) => StopCause::Unknown,
+                Some(0..=10) => StopCause::NodeShutdown,
+                Some(_) => StopCause::Restart,
+            };
+            prop_assert_eq!(verdict, Some(cause));
+        }
+    }
+}
