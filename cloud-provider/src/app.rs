@@ -33,23 +33,17 @@ pub async fn run(config: Config, host: &str) -> anyhow::Result<()> {
     let client = kube_client::connect(&config.kubeconfigs, &metrics.requests).await?.client;
     let clock = Clock::start();
     let (ready_tx, ready_rx) = watch::channel(false);
-    let (healthy_tx, healthy_rx) = watch::channel(false);
-    let _admin = config.admin.map(|address| {
-        AbortOnDrop::spawn(
-            "HTTP server",
-            http_admin::serve(address, Arc::new(registry), Handlers::ready_while(healthy_rx)),
-        )
-    });
     let (recorder, event_writer) =
         EventRecorder::new(client.clone(), "kube-vip-cloud-provider", host, metrics.events.clone());
     let _event_writer = AbortOnDrop::spawn("Event writer", event_writer);
     let _free_memory = AbortOnDrop::spawn("free memory", free_memory::return_periodically());
     let (resign_tx, resign_rx) = watch::channel(false);
-    let (leadership_rx, mut election) = start_election(&config, client.clone(), clock, resign_rx);
-    let _health = AbortOnDrop::spawn(
-        "readiness",
-        report_readiness(leadership_rx.clone(), ready_rx, healthy_tx),
-    );
+    let Election { leadership_rx, access_rx, task: mut election } =
+        start_election(&config, client.clone(), clock, resign_rx);
+    let handlers = readiness(leadership_rx.clone(), access_rx, ready_rx);
+    let _admin = config.admin.map(|address| {
+        AbortOnDrop::spawn("HTTP server", http_admin::serve(address, Arc::new(registry), handlers))
+    });
     let cloud_client = config
         .metal
         .as_ref()
@@ -86,13 +80,20 @@ pub async fn run(config: Config, host: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+struct Election {
+    leadership_rx: watch::Receiver<Leadership>,
+    /// Why this process cannot use the Lease.
+    access_rx: watch::Receiver<Result<(), String>>,
+    task: AbortOnDrop<()>,
+}
+
 /// Starts leader election. With `--leader-elect=false` this process is the leader from the start.
 fn start_election(
     config: &Config,
     client: kube::Client,
     clock: Clock,
     mut resign_rx: watch::Receiver<bool>,
-) -> (watch::Receiver<Leadership>, AbortOnDrop<()>) {
+) -> Election {
     match &config.lease {
         Some((key, settings)) => {
             let (original_lacks_rbac_tx, original_lacks_rbac_rx) = watch::channel(false);
@@ -104,11 +105,12 @@ fn start_election(
                 LeaderElection::new(client, key.clone(), settings.clone(), clock);
             let election = election
                 .with_may_depose(original_provider::depose_predicate(original_lacks_rbac_rx));
+            let access_rx = election.watch_access();
             let election = async move {
                 let _rights = AbortOnDrop::spawn("rights of the original", rights);
                 election.run(resign_rx).await;
             };
-            (leadership_rx, AbortOnDrop::spawn("election", election))
+            Election { leadership_rx, access_rx, task: AbortOnDrop::spawn("election", election) }
         }
         None => {
             let (leadership_tx, leadership_rx) = watch::channel(Leadership::permanent());
@@ -116,24 +118,26 @@ fn start_election(
                 signals::wait_for_shutdown(&mut resign_rx).await;
                 drop(leadership_tx);
             });
-            (leadership_rx, waiting)
+            Election { leadership_rx, access_rx: watch::channel(Ok(())).1, task: waiting }
         }
     }
 }
 
-/// Reports readiness: a standby is always ready, a leader once it has listed all addresses in use.
-async fn report_readiness(
-    mut leadership_rx: watch::Receiver<Leadership>,
-    mut ready_rx: watch::Receiver<bool>,
-    healthy_tx: watch::Sender<bool>,
-) {
-    loop {
-        let ready =
-            *ready_rx.borrow_and_update() || !leadership_rx.borrow_and_update().was_leader();
-        healthy_tx.send_replace(ready);
-        tokio::select! {
-            changed = leadership_rx.changed() => if changed.is_err() { return },
-            changed = ready_rx.changed() => if changed.is_err() { return },
+/// A standby is ready once it has read the Lease, a leader once it has listed all addresses in use.
+fn readiness(
+    leadership_rx: watch::Receiver<Leadership>,
+    access_rx: watch::Receiver<Result<(), String>>,
+    ready_rx: watch::Receiver<bool>,
+) -> Handlers {
+    Handlers::with_readiness(move || {
+        if let Err(error) = &*access_rx.borrow() {
+            return Err(format!(
+                "cannot use the Lease: {error}. It needs a Role in the namespace of the Lease; outside kube-system, install the Helm chart"
+            ));
         }
-    }
+        if leadership_rx.borrow().was_leader() && !*ready_rx.borrow() {
+            return Err("initial list from the API server is not complete".to_owned());
+        }
+        Ok(())
+    })
 }

@@ -6,10 +6,12 @@
 //!   import  files or cluster --> objects of MetalLB --> ConfigMap, warnings
 //! ```
 
+pub mod api;
 pub mod check;
 pub mod containers;
 pub mod help;
 pub mod import;
+pub mod installation;
 pub mod output;
 pub mod pools;
 mod reservations;

@@ -355,7 +355,8 @@ impl<'a> Term<'a> {
         let is_missing = data.is_none();
         if is_missing && !self.config_map_missing && self.metal.is_none() {
             let config_map = self.ipam.config_map().map(tracing::field::display);
-            // Services with fixed addresses need none. One that does gets a Warning.
+            // Only an info: Services with fixed addresses need no pool, and a Service that needs one gets a
+            // Warning.
             tracing::info!(
                 config_map,
                 "the ConfigMap with the address pools does not exist: create it, or name another one with \
@@ -371,7 +372,8 @@ impl<'a> Term<'a> {
     fn sync_service_warning_and_patch(&mut self, key: ServiceKey, now: Time) {
         self.ready.update(&self.ipam, &key);
         let event = self.warning_event(&key);
-        // The condition that reports a rejected write is a new version, and no reason for another Event.
+        // Writing the condition that reports a rejected write creates a new version of the Service. That
+        // version is no reason for another Event.
         let is_still_rejected = event.is_none() && self.ready.conditions.is_rejected(&key);
         if !is_still_rejected {
             self.record_warning(&key, event);
@@ -417,6 +419,9 @@ impl<'a> Term<'a> {
             WriteResult::Written => {
                 metrics.count_write(self.context.clock.now().since(change.changed_at));
                 tracing::info!(%service, %change, "updated Service");
+                if let Some(event) = change.replacement_event(service) {
+                    self.context.recorder.record(event);
+                }
                 if let Some(event) = change.success_event(service) {
                     metrics.allocations.inc();
                     self.context.recorder.record(event);
@@ -584,6 +589,19 @@ fn single_field_object(field: Option<(String, Value)>) -> Option<Value> {
 }
 
 impl AddressPatch {
+    /// Returns the Warning after a write that has replaced an address.
+    fn replacement_event(&self, service: &ServiceKey) -> Option<EventRequest> {
+        let message = self.write.replacement_warning.clone()?;
+        let reason = Reason::AddressReplaced;
+        // `AddressAllocated` follows at once, and must not replace this Event in the queue.
+        let subject = Subject::ServiceTopic {
+            key: service.clone(),
+            uid: self.write.uid.clone(),
+            topic: reason.to_string(),
+        };
+        Some(EventRequest { subject, severity: Severity::Warning, reason, message })
+    }
+
     /// Returns the Normal Event to emit after a successful write. `None` if the write adds no address to the Service.
     #[must_use]
     pub fn success_event(&self, service: &ServiceKey) -> Option<EventRequest> {

@@ -3,12 +3,12 @@
 
 use ipam::state::event::Event;
 use ipam::state::node_state::ReadyPods;
-use k8s_openapi::api::discovery::v1::EndpointSlice;
+use kube::Client;
 use kube::runtime::watcher;
-use kube::{Api, Client};
 use shared::convert::convert_endpoint_slice;
 use shared::tasks::AbortOnDrop;
-use shared::watch::{WatchUpdate, watch_objects};
+use shared::watch::WatchUpdate;
+use shared::watch::endpoint_slices::SliceWatch;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::mpsc;
 use types::kubernetes::{self, ObjectKey, ServiceKey};
@@ -41,7 +41,8 @@ impl ReadyPodsWatch {
 
 async fn watch(client: Client, services: BTreeSet<ServiceKey>, events_tx: mpsc::Sender<Event>) {
     if services.is_empty() {
-        // What was known would be outdated for a Service that returns. The receiver is dropped with the term.
+        // Clear the known pods: they would be outdated if a Service is watched again later. Sending fails
+        // only when the leader's term has ended.
         let _ = events_tx.send(Event::ReadyPodsChanged(Some(BTreeMap::new()))).await;
         return;
     }
@@ -64,9 +65,10 @@ async fn watch(client: Client, services: BTreeSet<ServiceKey>, events_tx: mpsc::
         }
         is_synced.then(|| Event::ReadyPodsChanged(ready_pods(&services, &slices)))
     };
-    let api: Api<EndpointSlice> = Api::all(client);
     let selected = watcher::Config::default().labels(&selector);
-    watch_objects(api, selected, convert_endpoint_slice, to_event, events_tx).await;
+    // No selector finds Endpoints by several names.
+    let watch = SliceWatch::new(client, None, selected, watcher::Config::default());
+    watch.run(convert_endpoint_slice, to_event, events_tx).await;
 }
 
 fn ready_pods(

@@ -18,6 +18,7 @@ use shared::clock;
 use shared::convert::reserved_addresses::{self, ControlPlaneEndpoint};
 use shared::convert::{self, NodeObject};
 use shared::resolver::{self, Resolve, SystemResolver};
+use shared::watch::endpoint_slices::SliceWatch;
 use shared::watch::{WatchUpdate, watch_objects};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -111,9 +112,7 @@ async fn watch_api_servers(client: Client, observations_tx: mpsc::Sender<Observa
         let ports = servers.iter().map(|server| ServicePort::tcp(server.port())).collect();
         Some((api_server_addresses(object)?, ports))
     };
-    let api = Api::namespaced(client, "default");
-    let selected = watcher::Config::default().labels(API_SERVERS_SELECTOR);
-    watch_objects(api, selected, extract, to_observations, observations_tx).await;
+    SliceWatch::of_api_servers(client).run(extract, to_observations, observations_tx).await;
 }
 
 /// The addresses and the ports on a Lease of the control plane.

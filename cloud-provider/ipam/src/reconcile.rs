@@ -12,7 +12,9 @@ use crate::decide::pool_marks::pool_mark_edit;
 use crate::decide::refused_addresses::refused_addresses_edit;
 use crate::decide::service::decide_for_service;
 use crate::decide::unmet_requests::unmet_request;
+use crate::decide::unrequested::{has_open_check, has_recorded_removal, holders_without_request};
 use crate::decide::unsafe_external_ips::unsafe_external_ips;
+use crate::decide::user_request::unrequested_addresses;
 use crate::state::IpamState;
 use crate::state::allocation_record::missing_family;
 use crate::state::free_addresses::Reserver;
@@ -43,7 +45,8 @@ pub fn reconcile(ipam: &mut IpamState) -> &Plan {
         return &ipam.plan;
     }
     release_forbidden_addresses(ipam);
-    while let Some(key) = ipam.to_reconcile.pop_first() {
+    let mut postponed = BTreeSet::new();
+    while let Some(key) = next_to_reconcile(ipam, &mut postponed) {
         reserve_occupied_address(ipam, &key);
         let Some(record) = ipam.records.get(&key) else { continue };
         let (decision, need) = decide_with_cloud(ipam, record, decide_for_service(ipam, record));
@@ -61,6 +64,20 @@ pub fn reconcile(ipam: &mut IpamState) -> &Plan {
         apply_decision(ipam, &key, decision);
     }
     &ipam.plan
+}
+
+/// Services whose request was removed come last, because the refusals of the others show who asks for their addresses.
+fn next_to_reconcile(
+    ipam: &mut IpamState,
+    postponed: &mut BTreeSet<ServiceKey>,
+) -> Option<ServiceKey> {
+    while let Some(key) = ipam.to_reconcile.pop_first() {
+        if !ipam.records.get(&key).is_some_and(|record| has_recorded_removal(&record.service)) {
+            return Some(key);
+        }
+        postponed.insert(key);
+    }
+    postponed.pop_first()
 }
 
 /// Writes a decision to the plan, and marks its addresses as in use.
@@ -100,12 +117,17 @@ fn apply_decision(ipam: &mut IpamState, key: &ServiceKey, decision: ServiceDecis
         }
     };
     let refused = refusal.is_some();
+    let is_newly_refused = refused && ipam.plan.refusals.get(key) != refusal.as_ref();
     ipam.set_refusal(key, refusal);
     hold_decided(ipam, key, requested_vips(&decided).collect());
     if refused && ipam.records.get(key).is_some_and(|record| !record.in_flight.is_empty()) {
         // An earlier write for this version may still succeed, so its addresses stay held. The fencing update
         // ends that.
         ipam.plan_fencing_update(key);
+    }
+    if is_newly_refused {
+        let holders = holders_without_request(ipam, key);
+        ipam.to_reconcile.extend(holders);
     }
     plan_marks(ipam, key);
     update_outside_pool_warning(ipam, key);
@@ -131,6 +153,7 @@ fn requeue_dependent_on_pools(ipam: &mut IpamState) {
             || !service.options.external_ips.is_empty()
             || missing_family(service, &addresses).is_some()
             || occupied_address(ipam, record).is_some()
+            || unrequested_addresses(record).is_some_and(|current| current.awaits_check)
             || pool_mark_edit(ipam, service) != Edit::Keep
             || has_outdated_pool_record(ipam, service, &addresses)
         {
@@ -153,10 +176,12 @@ fn mark_new(ipam: &mut IpamState, key: &ServiceKey, addresses: &[AddressRequest]
 /// Marks the addresses as owned by the Service. A Service that is being removed gets none and keeps what it owns
 /// until it has released it: it may become a load balancer again.
 fn mark_owned(ipam: &mut IpamState, key: &ServiceKey, addresses: &[AddressRequest]) {
+    // The write that records an open check may lose against one of the nodes.
+    let is_open = ipam.records.get(key).is_some_and(|record| has_open_check(ipam, record));
     if let Some(record) = ipam.records.get_mut(key).filter(|_| !addresses.is_empty()) {
         let gained =
             Vec::from_iter(requested_vips(addresses).filter(|vip| !record.owned.contains(vip)));
-        record.mark_owned(requested_vips(addresses));
+        record.mark_owned(requested_vips(addresses), is_open);
         for vip in gained {
             ipam.requeue_external(vip, Some(key));
         }

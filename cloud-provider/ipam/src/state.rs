@@ -276,6 +276,8 @@ impl IpamState {
         let was_fenced = self.end_fencing(&key);
         self.hold_recorded_ports(&service);
         self.index_external_ips(&key, &service.options.external_ips);
+        let has_new_ports =
+            self.records.get(&key).is_some_and(|known| known.service.ports != service.ports);
         self.upsert_service_record(service);
         // Planned addresses stay held until the Service is reconciled again: the watch may lag behind a successful
         // write.
@@ -284,6 +286,9 @@ impl IpamState {
         for vip in &held_before {
             self.requeue_conflicting(*vip);
             self.requeue_partners(*vip);
+            if has_new_ports {
+                self.requeue_external(*vip, Some(&key));
+            }
         }
         let keeps_held = awaits_addresses || self.plan.writes.contains_key(&key);
         self.set_held(

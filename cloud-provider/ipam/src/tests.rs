@@ -21,6 +21,7 @@ mod random;
 mod random_named_pools;
 mod ready;
 mod release;
+mod removed_requests;
 mod report;
 mod requested;
 mod reserved;

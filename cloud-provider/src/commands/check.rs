@@ -1,13 +1,15 @@
 //! `kube-vip-cloud-provider check`: validates a ConfigMap with address pools, in a file or in the cluster.
 
-mod installation;
+mod announcers;
 mod nodes;
 mod parsed_pools;
 pub(super) mod service_choices;
 
+use crate::commands::api::Api;
+use crate::commands::installation::{Installation, Search};
 use crate::commands::output::print_escaped;
 use crate::commands::pools::{ClusterReadError, ClusterSnapshot, read_cluster};
-use crate::commands::running_provider::adopt_settings;
+use crate::commands::running_provider::{adopt_settings_of, discover};
 use crate::commands::yaml_limits::{exceeds_limit, parse_within_limits};
 use crate::commands::{Command, Invocation};
 use crate::config::ClusterOptions;
@@ -88,8 +90,8 @@ struct CheckArgs {
     cluster_options: ClusterOptions,
 }
 
-/// Whether the cluster has answered the search for its provider.
-type Reached = Result<(), ClusterReadError>;
+/// The connection and the installation, or why the API server was not reached.
+type Reached = Result<(Api, Installation), ClusterReadError>;
 
 /// The findings about the ConfigMap.
 pub(super) struct CheckResult {
@@ -145,14 +147,18 @@ async fn run(invocation: Invocation<'_>) -> ExitCode {
         Ok(args) => args,
         Err(error) => return exit_with_usage_error(&error),
     };
-    let mut reached = Ok(());
-    if !args.offline {
-        reached = adopt_settings(&mut args.cluster_options, invocation).await;
-    }
-    let result = if args.files.is_empty() {
-        check_live_config_map(&args, reached).await
+    let result = if args.offline {
+        check_files(&args, None).await
     } else {
-        check_files(&args, reached).await
+        let reached = discover(&args.cluster_options, Search::Complete).await;
+        if let Ok((_, installation)) = &reached {
+            adopt_settings_of(installation, &mut args.cluster_options, invocation);
+        }
+        if args.files.is_empty() {
+            check_live_config_map(&args, reached).await
+        } else {
+            check_files(&args, Some(reached)).await
+        }
     };
     let result = match result {
         Ok(result) => result,
@@ -185,17 +191,17 @@ pub(super) fn read_file(name: &str) -> anyhow::Result<InputFile> {
 }
 
 /// Checks the files. Reads the cluster as well, unless `--offline` is given or the files have no ConfigMap to compare.
-async fn check_files(args: &CheckArgs, reached: Reached) -> anyhow::Result<CheckResult> {
+async fn check_files(args: &CheckArgs, reached: Option<Reached>) -> anyhow::Result<CheckResult> {
     let files = args.files.iter().map(|name| read_file(name)).collect::<Result<Vec<_>, _>>()?;
     let config_map = find_config_map(&files, &args.cluster_options.pools);
     if config_map.data.is_none() {
         return Ok(CheckResult::from_config_map(config_map, None, Vec::new()));
     }
-    let cluster = if args.offline {
-        Err("cluster not checked (--offline)".to_owned())
-    } else {
-        let cluster = read_cluster_and_installation(args, reached).await;
-        cluster.map_err(|error| format!("cluster not checked: {error}"))
+    let cluster = match reached {
+        None => Err("cluster not checked (--offline)".to_owned()),
+        Some(reached) => read_cluster_and_installation(args, reached)
+            .await
+            .map_err(|error| format!("cluster not checked: {error}")),
     };
     let (snapshot, notes) = match cluster {
         Ok(cluster) => (cluster.snapshot, cluster.notes),
@@ -232,9 +238,9 @@ async fn read_cluster_and_installation(
     args: &CheckArgs,
     reached: Reached,
 ) -> Result<ClusterSnapshot, ClusterReadError> {
-    reached?;
+    let (api, installation) = reached?;
     let mut cluster = read_cluster(&args.cluster_options, true, None).await?;
-    match installation::read(&cluster.client, &args.cluster_options.pools).await {
+    match announcers::read(&api, &installation, &args.cluster_options.pools).await {
         Ok(installation) => cluster.snapshot.installation = installation,
         Err(error) => {
             let consequence = match args.tenant_isolation {
@@ -243,11 +249,11 @@ async fn read_cluster_and_installation(
                     ", so all nodes are taken to run kube-vip, and without --tenant-isolation tenants not to be isolated"
                 }
             };
-            cluster.notes.push(error.message(&"the DaemonSets", consequence));
+            cluster.notes.push(format!("cannot read the pods of kube-vip{consequence}: {error}"));
         }
     }
     if cluster.snapshot.services().any(|service| service.traffic_policy == TrafficPolicy::Local) {
-        match installation::read_nodes_with_pods(&cluster.client).await {
+        match announcers::read_nodes_with_pods(&cluster.client).await {
             Ok(nodes) => cluster.snapshot.nodes_with_pods = nodes,
             Err(error) => cluster.notes.push(error.message(
                 &"the EndpointSlices",

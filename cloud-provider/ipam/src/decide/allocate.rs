@@ -10,7 +10,7 @@ use crate::state::pool_choice::{
 use crate::state::port_ranges::PortRanges;
 use crate::state::refusal::{Refusal, RefusalWithShortage};
 use crate::state::request::pool_request;
-use crate::state::service_record::{Origin, ServiceRecord, requested_vips};
+use crate::state::service_record::{ServiceRecord, requested_vips};
 use crate::state::sharing_keys::{local_pods, sharing_key};
 use crate::state::sorted_vec_set::SortedVecSet;
 use crate::state::wait_queues::Shortage;
@@ -124,7 +124,8 @@ pub(crate) fn allocate(
     let service = &record.service;
     let mut candidates =
         candidate_pools(pools, &ipam.automatic_pools, service, requested_vips(fixed).next())?;
-    // A leased address is in no pool, and nodes would not announce it beside one of such a pool.
+    // An address from DHCP is in no pool. Nodes would not announce it together with an address from a pool
+    // that has announcement settings, so skip those pools.
     if fixed.iter().any(|address| address.vip().is_none()) {
         candidates.retain(|pool| pool.announcement.is_none());
     }
@@ -163,10 +164,10 @@ fn allocate_from(
     }
     // A copy takes from the far end of the pool. The near end has the addresses of the Services that
     // are restored after it, and each of them would take that of the next.
-    let order = match (record.origin, pools.options.order) {
-        (Origin::Here, order) => order,
-        (_, SearchOrder::Ascending) => SearchOrder::Descending,
-        (_, SearchOrder::Descending) => SearchOrder::Ascending,
+    let order = match (record.is_unchecked_copy(), pools.options.order) {
+        (false, order) => order,
+        (true, SearchOrder::Ascending) => SearchOrder::Descending,
+        (true, SearchOrder::Descending) => SearchOrder::Ascending,
     };
     let (mut incomplete, mut refused_by_nodes) = (Vec::new(), None);
     for group in groups.into_values() {
@@ -261,7 +262,8 @@ fn pick_address(
         return Some(*vip);
     }
     let free = ipam.in_use.free_addresses().next_free(&pool.key, family, order);
-    // On a free address, no other Service has the ports that the next one with this key needs.
+    // With a sharing key, prefer a free address: no other Service there uses the ports that the next Service
+    // with this key needs.
     if family == Family::V6 || (free.is_some() && sharing_key(requester.service).is_some()) {
         return free;
     }

@@ -6,7 +6,10 @@ use crate::decide::tenants::are_isolated;
 use crate::state::IpamState;
 use crate::state::free_addresses::Reserver;
 use crate::state::refusal::Refusal;
-use crate::state::service_record::{PortOverlap, ServiceRecord, annotated_vips, is_only_external};
+use crate::state::service_record::{
+    PortOverlap, ServiceRecord, annotated_vips, is_only_external, ports_missing_in_status,
+    visible_vips,
+};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use types::address::Vip;
@@ -20,6 +23,8 @@ enum ClaimStrength {
     Refused,
     /// The Service requests the address and was not reconciled yet.
     Requested,
+    /// The Service is announced on the address, and has added this port since.
+    AnnouncedOnOtherPorts,
     /// The Service is announced on the address, but does not own it.
     Announced,
     /// The Service owns the address on this port.
@@ -88,19 +93,25 @@ fn yields_to(
 
 /// Returns the value that decides between equally strong claims; the higher one wins. First comes a Service that
 /// is not refused, so that nothing changes without need, then one with the address in its annotation, then one
-/// that is announced on it, then the lower key.
+/// that is announced on it, then one with the address in its record, then the lower key.
 fn tie_breaker<'a>(
     ipam: &IpamState,
     record: &'a ServiceRecord,
     vip: Vip,
-) -> (bool, bool, bool, Reverse<&'a ServiceKey>) {
+) -> (bool, bool, bool, bool, Reverse<&'a ServiceKey>) {
     let service = &record.service;
     let named = annotated_vips(service).contains(&vip);
     // A Service that waits for a move was refused the new address, not this one.
     let is_moving = named && record.has_edited_request();
     let is_refused = ipam.plan.refusals.contains_key(&service.key) && !is_moving;
     let is_accepted = !is_refused && admission_refusal(ipam, record, vip).is_none();
-    (is_accepted, named, service.has_in_status(vip), Reverse(&service.key))
+    (
+        is_accepted,
+        named,
+        service.has_in_status(vip),
+        service.has_in_allocation_record(vip),
+        Reverse(&service.key),
+    )
 }
 
 /// Returns the strength of the claim. `None`: the Service has the address in a field that causes no traffic to it.
@@ -114,8 +125,19 @@ fn claim_strength(
     if !ipam.is_managed(service) || service.deleting {
         return Some(ClaimStrength::NotManaged);
     }
-    if record.owns(vip, overlap) {
+    let refused = ipam.plan.refusals.contains_key(&service.key);
+    // A refused Service that shows the address in no field has lost it, and a new leader would not know of it.
+    let has_lost_it =
+        refused && !record.in_flight.contains(&vip) && !visible_vips(service).contains(&vip);
+    if record.owns(vip, overlap) && !has_lost_it {
         return Some(ClaimStrength::Owned);
+    }
+    let is_new_port = match overlap {
+        PortOverlap::Port(port) => ports_missing_in_status(service).contains(&port),
+        PortOverlap::WholeAddress => false,
+    };
+    if service.has_in_status(vip) && is_new_port {
+        return Some(ClaimStrength::AnnouncedOnOtherPorts);
     }
     if service.has_in_status(vip) {
         return Some(ClaimStrength::Announced);
@@ -124,12 +146,11 @@ fn claim_strength(
     if !named.iter().any(|request| request.vip() == Some(vip)) {
         return None;
     }
-    let refused = ipam.plan.refusals.contains_key(&service.key);
     Some(if refused { ClaimStrength::Refused } else { ClaimStrength::Requested })
 }
 
 /// Returns the ports that both Services use.
-fn port_overlaps(one: &Service, other: &Service, is_isolated: bool) -> Vec<PortOverlap> {
+pub(crate) fn port_overlaps(one: &Service, other: &Service, is_isolated: bool) -> Vec<PortOverlap> {
     if is_isolated || one.ports.is_empty() || other.ports.is_empty() {
         return vec![PortOverlap::WholeAddress];
     }

@@ -5,12 +5,12 @@
 //! versions in the watch. A field that an applied manifest has is not changed.
 
 use crate::decide::allocate::{Allocation, allocate};
-use crate::decide::copies::decide_copy;
 use crate::decide::decision::ServiceDecision;
 use crate::decide::moves::{add_records, decide_move};
 use crate::decide::occupied_addresses::decide_replacement;
 use crate::decide::outside_pool::may_have_left_pool;
 use crate::decide::requested::check_requested;
+use crate::decide::unrequested::record_check;
 use crate::decide::wanted::{Request, read_request};
 use crate::state::IpamState;
 use crate::state::allocation_record::{
@@ -30,9 +30,6 @@ pub(crate) fn decide_with_annotation(
     record: &ServiceRecord,
 ) -> Result<ServiceDecision, RefusalWithShortage> {
     let service = &record.service;
-    if let Some(decision) = decide_copy(ipam, record)? {
-        return Ok(decision);
-    }
     let Request { mut wanted, is_final } = read_request(service)?;
     if !is_final && let Some(decision) = decide_move(ipam, record, &wanted.addresses)? {
         return Ok(decision);
@@ -41,10 +38,12 @@ pub(crate) fn decide_with_annotation(
         return Ok(decision);
     }
     check_requested(ipam, record, &wanted.addresses)?;
-    // An edit that has not moved it must not do so later, as after an edit of the pools.
+    // Record the current `spec.externalIPs`. An edit of it that has not moved the Service now must not move
+    // it later, as after an edit of the pools.
     wanted.external_ips = external_ips_hash(service);
     let mut write = ServiceWrite::adopt(service);
-    // Such a controller removes the label, too. `kubectl replace` would also remove the finalizer.
+    // A controller that keeps removing our records removes the label, too, so do not write it again. The
+    // finalizer rules out `kubectl replace`, which would have removed that as well.
     if record.keeps_losing_records() && has_finalizer(service) {
         write.label = Edit::Keep;
     }
@@ -72,6 +71,7 @@ pub(crate) fn decide_with_annotation(
     if service.requested_addresses().as_ref() != Ok(&addresses) {
         write.annotation = Edit::Set(format_address_list(&addresses));
     }
+    record_check(ipam, record, &mut wanted);
     add_records(ipam, &mut write, record, wanted);
     if !write.is_needed() {
         return Ok(ServiceDecision::UpToDate(addresses));

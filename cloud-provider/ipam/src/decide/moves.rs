@@ -4,6 +4,7 @@ use crate::decide::allocate::{Allocation, allocate_from_any_pool};
 use crate::decide::decision::ServiceDecision;
 use crate::decide::external_ips::has_edited_external_ips;
 use crate::decide::requested::{external_addresses, metallb_addresses};
+use crate::decide::user_request::record_user_request;
 use crate::decide::wanted::has_fixed_address;
 use crate::state::IpamState;
 use crate::state::allocation_record::{
@@ -16,7 +17,7 @@ use crate::state::request::{
     NO_REQUEST, allocated_from, current_request, pool_request, recorded_request,
     request_without_own_pool,
 };
-use crate::state::service_record::{Origin, ServiceRecord, requested_vips};
+use crate::state::service_record::{ServiceRecord, requested_vips};
 use crate::state::service_write::{Edit, ServiceWrite, has_finalizer};
 use types::address::{AddressRequest, format_address_list};
 use types::kubernetes::Service;
@@ -64,7 +65,7 @@ pub(crate) fn move_to(
     write.annotation = Edit::Set(format_address_list(&addresses));
     write.copy_to_load_balancer_ip(service, &addresses);
     // The manifest of a copy has this field only because a provider once wrote it.
-    if record.origin != Origin::Here
+    if record.is_unchecked_copy()
         && write.resulting_spec(service).is_some()
         && let Some(first) = addresses.first()
     {
@@ -134,6 +135,7 @@ pub(crate) fn add_records(
 ) {
     let service = &record.service;
     chosen.ignores_spec = !spec_agrees(write.resulting_spec(service), &chosen.addresses);
+    record_user_request(service, write, &mut chosen);
     if chosen.omitted_family != missing_family(service, &chosen.addresses) {
         chosen.omitted_family = None;
     }

@@ -6,8 +6,9 @@
 use crate::decide::allocate::{Allocation, allocate};
 use crate::decide::decision::ServiceDecision;
 use crate::decide::moves::move_to;
+use crate::decide::user_request::unrequested_addresses;
 use crate::state::IpamState;
-use crate::state::allocation_record::AllocationRecord;
+use crate::state::allocation_record::{AllocationRecord, UserRequest};
 use crate::state::free_addresses::Reserver;
 use crate::state::refusal::RefusalWithShortage;
 use crate::state::service_record::ServiceRecord;
@@ -52,6 +53,14 @@ pub(crate) fn occupied_address(
 ) -> Option<(Vip, AllocationRecord)> {
     let service = &record.service;
     let vip = service.ready()?.occupied_address()?;
+    if let Some(current) = unrequested_addresses(record)
+        && current.request == UserRequest::Removed
+        && current.awaits_check
+        && current.addresses.contains(&AddressRequest::Vip(vip))
+        && ipam.cloud.is_none()
+    {
+        return Some((vip, current));
+    }
     if !record.never_reported.contains(&vip) || service.options.applied.annotation {
         return None;
     }

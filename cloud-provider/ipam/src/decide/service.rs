@@ -10,13 +10,15 @@ use crate::decide::moves::{add_records, request_to_move_from};
 use crate::decide::node_pools::present_node_pool;
 use crate::decide::requested::{check_requested, external_addresses, metallb_addresses};
 use crate::decide::tenants::lacks_tenant_pools;
+use crate::decide::unrequested::{decide_unrequested, record_check, record_removal_of_both_fields};
+use crate::decide::user_request::{is_blank, unrequested_addresses};
 use crate::state::allocation_record::{AllocationRecord, missing_family, spec_agrees};
 use crate::state::pool_choice::pool_of;
 use crate::state::refusal::{Refusal, RefusalWithShortage};
-use crate::state::service_record::{ServiceRecord, requested_vips};
+use crate::state::service_record::{ServiceRecord, requested_vips, visible_vips};
 use crate::state::service_write::{Edit, ServiceWrite, has_provider_marks};
 use crate::state::{BeforePools, IpamState};
-use types::address::{AddressRequest, format_address_list, parse_address_list};
+use types::address::{AddressRequest, format_address_list};
 use types::kubernetes::{FamilyPolicy, Service, ServiceType};
 use types::reason::Reason;
 
@@ -68,11 +70,26 @@ fn decide_addresses(
     if !service.dns_names().is_empty() {
         return decide_for_dns_service(ipam, record);
     }
-    if !has_blank_annotation(service) {
+    if let Some(decision) = decide_unrequested(ipam, record)? {
+        return Ok(decision);
+    }
+    if !is_blank(service.loadbalancer_ips.as_deref()) {
         return decide_with_annotation(ipam, record);
     }
     let spec = service.load_balancer_ip.as_deref().unwrap_or_default();
-    let specified = parse_requested_addresses(service, spec, AddressField::Spec)?;
+    let mut specified = parse_requested_addresses(service, spec, AddressField::Spec)?;
+    // The provider's copy in the spec has only the first address of a removed annotation.
+    if let Some(current) = unrequested_addresses(record) {
+        specified = current.addresses;
+        specified
+            .retain(|it| service.families.is_empty() || service.families.contains(&it.family()));
+        // An address that only the record still names may have gone to another Service.
+        let visible = visible_vips(service);
+        let is_lost = |vip| {
+            !visible.contains(&vip) && ipam.in_use.holders(vip).any(|key| *key != service.key)
+        };
+        specified.retain(|address| !address.vip().is_some_and(is_lost));
+    }
     check_requested(ipam, record, &specified)?;
     let allocation = if specified.is_empty() {
         choose_addresses(ipam, record)?
@@ -88,6 +105,7 @@ fn decide_addresses(
     } else {
         record_for_spec(service, &allocation.addresses)
     };
+    record_check(ipam, record, &mut chosen);
     // If `spec.externalIPs` was edited with a replacement, the Service moves with the next write.
     if chosen.is_from_pool {
         chosen.external_ips = record.external_ips_before_replacement.unwrap_or(chosen.external_ips);
@@ -98,6 +116,9 @@ fn decide_addresses(
     if specified.is_empty() {
         write.copy_to_load_balancer_ip(service, &addresses);
         write.interface = interface_annotation_edit(ipam, service);
+        if ipam.cloud.is_none() {
+            record_removal_of_both_fields(service, &mut write, &mut chosen);
+        }
     }
     add_records(ipam, &mut write, record, chosen);
     // A replaced Service first gets its addresses back, and then moves as after an edit.
@@ -118,7 +139,8 @@ fn choose_addresses(
     let Some(pools) = &ipam.pools else { return Ok(None) };
     let service = &record.service;
     let adopted = adopted_addresses(ipam, record, pools);
-    // A replaced Service gets its addresses back: the annotation may be a leftover, or may have to wait.
+    // A replaced Service gets its addresses back first: the annotation of MetalLB may be a leftover, or may
+    // request addresses that are not available yet.
     let is_restored = record.request_before_replacement.is_some()
         && adopted.as_ref().is_ok_and(|addresses| !addresses.is_empty());
     if !is_restored {
@@ -133,7 +155,8 @@ fn choose_addresses(
     let mut addresses = adopted?;
     let Some(pool) = requested_vips(&addresses).find_map(|vip| pool_of(pools, service, vip)) else {
         let external = match external_addresses(ipam, record, pools) {
-            // Manifests had the field before it was a request, and got an address from their pool.
+            // Fall back to a pool. Earlier versions did not treat `spec.externalIPs` as a request, and
+            // manifests that have the field got an address from a pool there.
             Err(refusal)
                 if matches!(refusal.reason, Reason::StaticConflict | Reason::StaticInvalid) =>
             {
@@ -194,7 +217,7 @@ pub(crate) fn interface_annotation_edit(ipam: &IpamState, service: &Service) -> 
 /// Removes everything that this provider has set from a Service that it does not manage any more. The interface is
 /// removed only if it is the one configured for the namespace. What an applied manifest has stays.
 fn clean_up_write(ipam: &IpamState, service: &Service) -> Option<ServiceWrite> {
-    // Version 0.4.0 removes all but the record that it does not know.
+    // Version 0.4.0 does not know the allocation record, so its clean-up leaves that annotation behind.
     if !has_provider_marks(service) {
         service.options.allocation_record.as_ref()?;
         return Some(ServiceWrite::remove_records(service));
@@ -254,12 +277,6 @@ fn allocate_missing(
 /// Where a manifest uses our label for something else, only the annotation does.
 const fn was_ours(service: &Service) -> bool {
     service.is_managed && (!service.options.applied.label || service.loadbalancer_ips.is_some())
-}
-
-/// Returns whether the annotation of `service` is absent, or has nothing but commas and spaces.
-fn has_blank_annotation(service: &Service) -> bool {
-    let text = service.loadbalancer_ips.as_deref().unwrap_or_default();
-    parse_address_list(text).is_ok_and(|addresses| addresses.is_empty())
 }
 
 /// Returns the record for `addresses` that begin with those in `spec.loadBalancerIP`.

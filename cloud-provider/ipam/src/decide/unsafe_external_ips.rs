@@ -33,36 +33,38 @@ fn other_owner(ipam: &IpamState, record: &ServiceRecord, vip: Vip) -> Option<Str
     if record.owned.contains(&vip) && !ipam.plan.refusals.contains_key(&service.key) {
         return None;
     }
+    // Without tenants, Services share addresses through `spec.externalIPs` on purpose. One takes clients away
+    // from another only if both use the same port.
+    let has_tenants = ipam.isolation != Isolation::Off;
     let mut reservers =
         ipam.in_use.reservers(vip).filter(|reserver| **reserver != Reserver::OtherHost);
     if let Some(reserver) = reservers.next() {
-        // The field was made for the addresses of nodes, so a free port there is no fault.
         let is_of_node = ipam.is_node_address(vip)
             && !ipam.in_use.reservers(vip).any(|other| *other == Reserver::ControlPlaneVip);
-        let may_use_nodes =
-            ipam.isolation == Isolation::Off || ipam.node_ports.members.contains_key(&service.key);
-        if !is_of_node
-            || !may_use_nodes
-            || service.ports.iter().any(|port| host_port_purpose(ipam, *port).is_some())
-        {
+        let is_in_node_pool = is_of_node && ipam.node_ports.members.contains_key(&service.key);
+        let has_host_port =
+            service.ports.iter().any(|port| host_port_purpose(ipam, *port).is_some());
+        if has_host_port || (has_tenants && !is_in_node_pool) {
             return Some(reserver.to_string());
         }
-        let mut holders =
-            service.ports.iter().filter_map(|port| ipam.node_ports.holders.get(port)).flatten();
-        return holders.find(|key| **key != service.key).map(|key| format!("Service {key}"));
+        if is_of_node {
+            let mut holders =
+                service.ports.iter().filter_map(|port| ipam.node_ports.holders.get(port)).flatten();
+            return holders.find(|key| **key != service.key).map(|key| format!("Service {key}"));
+        }
     }
-    // Another load balancer has given it the address, and may let Services share it on other ports.
+    // Another load balancer has given this Service the address, and may let Services share it on other ports.
     let is_given_by_other = !ipam.is_managed(service) && service.has_in_status(vip);
-    let mut others = ipam
-        .in_use
-        .holders(vip)
-        .filter(|key| **key != service.key)
-        .filter_map(|key| ipam.records.get(key));
-    let owner = others.find(|other| {
-        other.owned.contains(&vip)
-            || (other.service.has_in_status(vip)
-                && (!is_given_by_other
-                    || other.service.ports.iter().any(|port| service.ports.contains(port))))
-    })?;
-    Some(format!("Service {}", owner.service.key))
+    let others = ipam.in_use.holders(vip).filter(|key| **key != service.key);
+    for other in others.filter_map(|key| ipam.records.get(key)) {
+        let is_ours = other.owned.contains(&vip);
+        if !is_ours && !other.service.has_in_status(vip) {
+            continue;
+        }
+        let may_share = !has_tenants || (is_given_by_other && !is_ours);
+        if !may_share || other.service.ports.iter().any(|port| service.ports.contains(port)) {
+            return Some(format!("Service {}", other.service.key));
+        }
+    }
+    None
 }

@@ -13,9 +13,10 @@ use types::hash::hash64;
 use types::kubernetes::{FamilyPolicy, Service};
 use types::limits::max_annotation_len;
 
-/// Written as `addresses=192.0.2.7;from=pool;without=IPv6;spec=ignored;key=1f3a09c2;labels=77b0e4d1;external=5c01d2aa`.
+/// Written as `addresses=192.0.2.7;from=pool;without=IPv6;spec=ignored;key=1f3a09c2;labels=77b0e4d1;external=5c01d2aa;request=removed;check=pending`.
 /// All parts but the first are optional, and unknown ones are skipped.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a part of the text by itself")]
 pub(crate) struct AllocationRecord {
     pub(crate) addresses: Vec<AddressRequest>,
     /// Whether the provider has chosen them; else the user has.
@@ -32,6 +33,20 @@ pub(crate) struct AllocationRecord {
     pub(crate) sharing_key: Option<u32>,
     /// The [`labels_hash`] that a pool was chosen for.
     pub(crate) labels: Option<u32>,
+    pub(crate) request: UserRequest,
+    /// No user asks for the addresses, and the nodes have not said yet whether they can work.
+    pub(crate) awaits_check: bool,
+}
+
+/// Whether a user asks for addresses that the provider has written, too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum UserRequest {
+    /// Only one of the two has written them, or the record is from before 0.7.0.
+    #[default]
+    Unrecorded,
+    /// The provider's field will stay behind when the user's is removed.
+    Present,
+    Removed,
 }
 
 /// Returns the value by which an edit of `spec.externalIPs` is recognised; 0 if it is empty.
@@ -79,7 +94,8 @@ impl AllocationRecord {
         let mut record =
             Self { addresses: addresses.to_vec(), is_from_pool: true, ..Self::default() };
         record.external_ips = external_ips_hash(service);
-        // `kubectl replace` may have changed key and labels since an address in the status was chosen.
+        // `kubectl replace` may have changed the sharing key and the labels since an address in the status
+        // was chosen.
         let is_adopted = addresses
             .iter()
             .filter_map(|address| address.vip())
@@ -87,7 +103,7 @@ impl AllocationRecord {
         if !is_adopted {
             record.labels = labels_hash(service);
         }
-        // Under MetalLB, one key is common on Services that cannot all share an address.
+        // Under MetalLB, Services often have the same sharing key although they cannot all share an address.
         let allocation = service.options.allocation.as_deref();
         if !is_adopted || allocation.is_none_or(|options| options.sharing_key.is_none()) {
             record.sharing_key = sharing_key_hash(service);
@@ -107,8 +123,8 @@ impl AllocationRecord {
             .filter(|stored| listed_addresses(service).as_ref() == Some(&stored.addresses))
     }
 
-    /// Returns that record, else how `metadata.managedFields` say that the addresses were chosen. `None`:
-    /// they were edited, or it is not known who wrote them.
+    /// Returns the `confirmed` record, or else one derived from `metadata.managedFields`. `None`: the
+    /// addresses were edited, or it is not known who wrote them.
     pub(crate) fn current(service: &Service) -> Option<Self> {
         let addresses = listed_addresses(service)?;
         if let Some(record) = Self::confirmed(service) {
@@ -122,7 +138,8 @@ impl AllocationRecord {
             record.is_from_pool = true;
             record.omitted_family = None;
             record.sharing_key = None;
-            // The labels that the pool was chosen for are unknown, so any that select an earlier one count.
+            // The labels that the Service had when its pool was chosen are unknown, so any labels that select
+            // an earlier pool count as a change.
             record.labels = None;
         }
         Some(record)
@@ -139,6 +156,9 @@ impl AllocationRecord {
                 ("without", "IPv4") => record.omitted_family = Some(Family::V4),
                 ("without", "IPv6") => record.omitted_family = Some(Family::V6),
                 ("spec", "ignored") => record.ignores_spec = true,
+                ("request", "present") => record.request = UserRequest::Present,
+                ("request", "removed") => record.request = UserRequest::Removed,
+                ("check", "pending") => record.awaits_check = true,
                 ("key", hash) => record.sharing_key = u32::from_str_radix(hash, 16).ok(),
                 ("labels", hash) => record.labels = u32::from_str_radix(hash, 16).ok(),
                 _ => {}
@@ -164,6 +184,14 @@ impl AllocationRecord {
         parts.extend(self.labels.map(|hash| format!("labels={hash:08x}")));
         if self.external_ips != 0 {
             parts.push(format!("external={:08x}", self.external_ips));
+        }
+        match self.request {
+            UserRequest::Unrecorded => {}
+            UserRequest::Present => parts.push("request=present".to_owned()),
+            UserRequest::Removed => parts.push("request=removed".to_owned()),
+        }
+        if self.awaits_check {
+            parts.push("check=pending".to_owned());
         }
         let text = parts.join(";");
         if text.len() > max_annotation_len(ALLOCATION)? { None } else { Some(text) }

@@ -113,7 +113,7 @@ impl IpamState {
         }
     }
 
-    /// Reconciles the Services again that have `vip` in `spec.externalIPs`, because its owner has changed.
+    /// Reconciles the Services again that have `vip` in `spec.externalIPs`, because its owner or the ports of that have changed.
     pub(crate) fn requeue_external(&mut self, vip: Vip, except: Option<&ServiceKey>) {
         let services = self.external_ips.get(&vip).into_iter().flatten();
         self.to_reconcile.extend(services.filter(|key| Some(*key) != except).cloned());

@@ -1,13 +1,14 @@
 //! What the provider remembers of one Service, beside its latest version.
 
 use crate::state::allocation_record::{
-    AllocationRecord, accepted_vips, external_ips_hash, has_edited_annotation,
+    AllocationRecord, UserRequest, accepted_vips, external_ips_hash, has_edited_annotation,
 };
 use crate::state::request::{NO_REQUEST, current_request, has_new_request, recorded_request};
 use crate::state::service_write::has_provider_marks;
 use crate::state::sorted_vec_set::SortedVecSet;
 use std::collections::BTreeSet;
 use types::address::{AddressRequest, Vip};
+use types::allocation::served_mark;
 use types::kubernetes::{Service, ServicePort, ServiceType};
 use types::ready::{Problem, Ready};
 use types::reason::Reason;
@@ -54,6 +55,13 @@ pub(crate) enum Origin {
 }
 
 impl ServiceRecord {
+    /// Returns whether it was restored or copied with addresses that are not known to work here.
+    pub(crate) fn is_unchecked_copy(&self) -> bool {
+        self.origin != Origin::Here
+            || AllocationRecord::confirmed(&self.service)
+                .is_some_and(|record| record.awaits_check && record.request != UserRequest::Removed)
+    }
+
     pub(crate) const fn has_lost_record(&self) -> bool {
         self.record_removals > 0
     }
@@ -68,12 +76,18 @@ impl ServiceRecord {
     pub(crate) fn new(service: Service, is_managed: bool, services_synced: bool) -> Self {
         let mut owned = SortedVecSet::default();
         let mut new_ports = Vec::new();
-        // Whether a provider has served it here shows only in what a copy lacks.
-        let was_served = service.options.by_provider.annotation
+        // A copied Service has the labels and annotations of the original. Only its managed fields and its
+        // status show that a provider has served it in this cluster.
+        let was_served = !service.options.by_provider.is_empty()
             || !service.ingress.is_empty()
             || service.pool_record().is_some()
+            || service
+                .options
+                .allocation_record
+                .as_ref()
+                .is_some_and(|text| text.contains(&served_mark(&service.uid)))
             || service.ready().is_some_and(may_have_been_announced);
-        let is_copy = has_addresses_from_pool(&service) && (services_synced || !was_served);
+        let is_copy = has_unrequested_addresses(&service) && (services_synced || !was_served);
         if service.is_managed && !services_synced && !is_copy {
             owned = accepted_vips(&service).into_iter().collect();
             new_ports = ports_missing_in_status(&service);
@@ -111,7 +125,7 @@ impl ServiceRecord {
     pub(crate) fn update(&mut self, service: Service, is_managed: bool) {
         self.was_managed |= is_managed;
         if service.options.allocation_record != self.service.options.allocation_record {
-            let is_foreign = has_addresses_from_pool(&service)
+            let is_foreign = has_unrequested_addresses(&service)
                 && !service.options.by_provider.annotation
                 && annotated_vips(&service).iter().any(|vip| !self.owned.contains(vip));
             self.origin = if is_foreign { Origin::AppliedAgain } else { Origin::Here };
@@ -158,13 +172,13 @@ impl ServiceRecord {
 
     /// Marks `vips` as owned. Other addresses stay owned while they are in the annotation or a write in flight may
     /// assign them.
-    pub(crate) fn mark_owned(&mut self, vips: impl IntoIterator<Item = Vip>) {
+    pub(crate) fn mark_owned(&mut self, vips: impl IntoIterator<Item = Vip>, has_open_check: bool) {
         let named = annotated_vips(&self.service);
         let in_flight = &self.in_flight;
         self.owned.retain(|vip| named.contains(vip) || in_flight.contains(vip));
         vips.into_iter().for_each(|vip| self.owned.insert(vip));
         self.new_ports = Vec::new();
-        if named.iter().all(|vip| self.owned.contains(vip)) {
+        if !has_open_check && named.iter().all(|vip| self.owned.contains(vip)) {
             self.origin = Origin::Here;
         }
     }
@@ -234,8 +248,13 @@ pub(crate) fn is_only_external(record: &ServiceRecord, vip: Vip) -> bool {
         && !annotated_vips(service).contains(&vip)
 }
 
-pub(crate) fn has_addresses_from_pool(service: &Service) -> bool {
-    AllocationRecord::confirmed(service).is_some_and(|record| record.is_from_pool)
+/// Returns whether the record says that no user asks for the addresses.
+fn has_unrequested_addresses(service: &Service) -> bool {
+    AllocationRecord::confirmed(service).is_some_and(|record| match record.request {
+        UserRequest::Unrecorded => record.is_from_pool,
+        UserRequest::Present => false,
+        UserRequest::Removed => true,
+    })
 }
 
 /// Returns `false` for the conditions that a copy gets beside its original, or while it waits for a pool.

@@ -71,6 +71,9 @@ pub struct ServiceWrite {
     /// `None`: all addresses were requested by the user, or there are none.
     #[serde(default)]
     pub pool: Option<String>,
+    /// The Warning for the user, if addresses that nobody asks for are replaced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replacement_warning: Option<String>,
 }
 
 impl ServiceWrite {
@@ -91,6 +94,7 @@ impl ServiceWrite {
             pool_mark: Edit::Keep,
             finalizers: None,
             pool: None,
+            replacement_warning: None,
         }
     }
 

@@ -5,12 +5,14 @@ use crate::reconcile::reconcile;
 use crate::state::IpamState;
 use crate::state::event::Event;
 use crate::state::plan::Plan;
+use crate::state::service_record::annotated_vips;
 use crate::state::service_write::{Edit, ServiceWrite};
 use std::collections::BTreeMap;
 use types::address::Family;
 use types::allocation::{AllocationOptions, MetalLbAnnotation};
-use types::kubernetes::{ResourceVersion, Service, ServiceKey, ServicePort, ServiceType};
+use types::kubernetes::{Ingress, ResourceVersion, Service, ServiceKey, ServicePort, ServiceType};
 use types::labels::Labels;
+use types::ready::{Problem, Ready};
 use types::reason::Reason;
 
 /// The stored Services.
@@ -167,6 +169,19 @@ impl IpamFixture {
         self.addresses(&key)
     }
 
+    /// Writes the status as the owner of the Service does, and returns the addresses that follow from it.
+    pub(super) fn report(&mut self, key: &ServiceKey, ready: Ready) -> &str {
+        self.edit(key, |service| {
+            let vips = annotated_vips(service).into_iter().filter(|_| ready.is_true());
+            service.ingress = vips
+                .map(|vip| Ingress { ip: vip.ip(), is_vip: true, ports: Default::default() })
+                .collect();
+            service.conditions.get_or_insert_default().set_ready(Some(ready));
+        });
+        self.settle();
+        self.addresses(key)
+    }
+
     /// Replaces the state by one that has only listed the cluster.
     pub(super) fn restart(&mut self, pools: &[(&str, &str)]) {
         self.ipam = IpamState::default();
@@ -267,4 +282,8 @@ pub(super) fn dual_stack(service: Service) -> Service {
 /// Does what `kubectl replace` does: only the identity and the status stay.
 pub(super) fn replace(service: &mut Service, manifest: Service) {
     *service = Service { uid: service.uid.clone(), ingress: service.ingress.clone(), ..manifest };
+}
+
+pub(super) fn outside_subnets() -> Ready {
+    Ready::WithWarning(Box::new(Problem::new(Reason::OutsideSubnets, "")))
 }

@@ -1,9 +1,12 @@
 //! Services that are restored from a backup, or copied.
 
-use super::cluster::{IpamFixture, allocation, annotated, pools_seen, port, reason, service};
+use super::cluster::{
+    IpamFixture, allocation, annotated, outside_subnets, pools_seen, port, reason, service,
+};
 use crate::state::event::Event;
 use crate::state::plan::Plan;
 use types::kubernetes::{Service, ServiceKey};
+use types::ready::Ready;
 use types::reason::Reason;
 
 const POOLS: &[(&str, &str)] = &[("range-global", "10.0.0.1-10.0.0.9")];
@@ -48,9 +51,12 @@ fn copy_beside_its_original_gets_another_address() {
 fn only_an_address_that_a_provider_chose_is_replaced_in_another_network() {
     let mut old = IpamFixture::with_pools(POOLS);
     let mut new = IpamFixture::with_pools(&[("range-global", "10.9.0.1-10.9.0.9")]);
-    assert_eq!(new.serve(backup(&mut old, service("shop", "web"))), "10.9.0.9");
+    assert_eq!(new.serve(backup(&mut old, service("shop", "web"))), "10.0.0.1");
+    new.restart(&[("range-global", "10.9.0.1-10.9.0.9")]);
+    assert_eq!(new.report(&ServiceKey::new("shop", "web"), outside_subnets()), "10.9.0.9");
     let fixed = backup(&mut old, annotated("shop", "fixed", "10.0.0.7"));
     assert_eq!(new.serve(fixed.clone()), "10.0.0.7");
+    assert_eq!(new.report(&fixed.key, outside_subnets()), "10.0.0.7");
     let second = old.store(Service { key: ServiceKey::new("staging", "fixed"), ..fixed });
     assert_eq!(reason(&old.settle(), &second), Some(Reason::StaticConflict));
 }
@@ -109,13 +115,47 @@ fn label_and_record_that_a_controller_removes_are_written_again_only_once() {
 }
 
 #[test]
-fn edited_copy_gets_what_it_asks_for_and_shares_nothing_unasked() {
+fn edited_copy_gets_what_it_asks_for_and_one_for_another_port_shares_the_address() {
     let mut fixture = IpamFixture::with_pools(POOLS);
     let saved = backup(&mut fixture, service("shop", "web"));
     let other_port =
         Service { key: ServiceKey::new("shop", "admin"), ports: vec![port(8080)], ..saved.clone() };
-    assert_eq!(fixture.serve(other_port), "10.0.0.9");
+    assert_eq!(fixture.serve(other_port), "10.0.0.1");
     let mut asking = Service { key: ServiceKey::new("shop", "gateway"), ..saved };
     asking.options.external_ips = ["10.0.0.5".parse().unwrap()].into();
     assert_eq!(fixture.serve(asking), "10.0.0.5");
+}
+
+#[test]
+fn restored_address_outside_the_pools_stays_once_it_has_worked() {
+    let saved = backup(&mut IpamFixture::with_pools(POOLS), service("shop", "web"));
+    let mut new = IpamFixture::with_pools(&[("range-global", "10.0.0.2-10.0.0.9")]);
+    new.serve(saved.clone());
+    assert_eq!(new.report(&saved.key, Ready::Announced), "10.0.0.1");
+    assert_eq!(new.report(&saved.key, outside_subnets()), "10.0.0.1");
+}
+
+#[test]
+fn copy_is_checked_although_the_nodes_write_first_or_it_is_applied_again() {
+    for is_applied in [false, true] {
+        let mut saved = backup(&mut IpamFixture::with_pools(POOLS), service("shop", "web"));
+        saved.options.applied.record = is_applied;
+        let mut new = IpamFixture::with_pools(&[("range-global", "10.9.0.1-10.9.0.9")]);
+        let key = new.store(saved);
+        assert_eq!(new.plan().writes.is_empty(), is_applied);
+        assert_eq!(new.report(&key, outside_subnets()), "10.9.0.9");
+    }
+}
+
+#[test]
+fn pinned_address_and_one_that_was_served_before_a_cleanup_are_not_replaced() {
+    for part in [";request=present".to_owned(), types::allocation::served_mark("uid-1")] {
+        let mut saved = backup(&mut IpamFixture::with_pools(POOLS), service("shop", "web"));
+        saved.options.allocation_record =
+            Some(format!("addresses=10.0.0.1;from=pool{part}").into());
+        let mut new = IpamFixture::default();
+        let key = new.store(saved);
+        new.restart(&[("range-global", "10.9.0.1-10.9.0.9")]);
+        assert_eq!(new.report(&key, outside_subnets()), "10.0.0.1", "{part}");
+    }
 }

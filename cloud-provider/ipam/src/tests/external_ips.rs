@@ -1,6 +1,7 @@
 //! `spec.externalIPs` as the weakest request for an address.
 
 use super::cluster::{IpamFixture, annotated, dual_stack, pools_seen, reason, replace, service};
+use crate::state::Isolation;
 use crate::state::event::Event;
 use crate::state::free_addresses::Reserver;
 use crate::state::plan::Plan;
@@ -163,9 +164,12 @@ fn address_of_another_service_is_reported_for_as_long_as_that_has_it() {
 #[test]
 fn address_of_a_node_is_reported_only_on_a_port_that_the_node_needs() {
     let node = || Reserver::Node("n1".to_owned());
-    for (reserver, number, is_reported) in
-        [(node(), 80, false), (node(), 10250, true), (Reserver::ControlPlaneVip, 80, true)]
-    {
+    for (reserver, number, is_reported) in [
+        (node(), 80, false),
+        (node(), 10250, true),
+        (Reserver::ControlPlaneVip, 80, false),
+        (Reserver::ControlPlaneVip, 6443, true),
+    ] {
         let mut fixture = IpamFixture::with_pools(&POOLS);
         fixture.serve(Service { ports: vec![port(number)], ..gateway("192.0.2.1") });
         fixture.ipam.apply(Event::ReservedAddressesChanged(
@@ -183,4 +187,24 @@ fn source_ranges_beside_the_field_are_reported() {
     assert_eq!(fixture.settle(), Plan::default());
     fixture.edit(&key, |service| service.options.has_source_ranges = true);
     assert!(fixture.settle().unsafe_external_ips[&key].contains("loadBalancerSourceRanges"));
+}
+
+#[test]
+fn free_port_on_the_address_of_another_service_is_reported_only_with_tenants() {
+    for has_tenants in [false, true] {
+        let mut fixture = IpamFixture::with_pools(&POOLS);
+        if has_tenants {
+            fixture.ipam.isolation = Isolation::WithPools;
+        }
+        let holder = fixture.store(service("shop", "web"));
+        fixture.settle();
+        let inner = fixture.store(Service {
+            kind: ServiceType::Other,
+            ports: vec![port(25)],
+            ..gateway("10.0.0.1")
+        });
+        assert_eq!(fixture.settle().unsafe_external_ips.contains_key(&inner), has_tenants);
+        fixture.edit(&holder, |holder| holder.ports = vec![port(25)]);
+        assert!(fixture.settle().unsafe_external_ips[&inner].contains("shop/web"));
+    }
 }

@@ -60,7 +60,7 @@ pub(super) fn parse_peers(pools: &Pools, nodes: Option<&AnnouncingNodes<'_>>) ->
                 PeerAddress::Gateway => "gateway".to_owned(),
                 PeerAddress::Interface(name) => format!("interface {name}"),
             },
-            peer_as: peer.peer_as.map(|number| number.0),
+            peer_as: peer.options.peer_as.map(|number| number.0),
             nodes: nodes.map(|nodes| NodeList::new(&nodes.selected(&peer.nodes))),
         });
     }

@@ -13,6 +13,7 @@ fn one_patch_has_all_changes_and_nothing_else() {
         allocated_from: Edit::Set("dmz".to_owned()),
         allocated_for: Edit::Remove,
         record: Edit::Set("addresses=10.0.0.1".to_owned()),
+        replacement_warning: None,
         refused_addresses: Edit::Keep,
         pool_mark: Edit::Keep,
         finalizers: Some(vec!["f".to_owned()]),
