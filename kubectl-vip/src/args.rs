@@ -2,6 +2,7 @@
 
 use crate::PROGRAM_NAME;
 use crate::kubeconfig;
+use cloud_provider::commands::api::Api;
 use cloud_provider::commands::{self as provider, COMMANDS};
 use shared::cli::{OUTPUT_FLAG, OutputFormat};
 use shared::kube_client::KubeClientOptions;
@@ -122,6 +123,16 @@ define_settings! {
 }
 
 define_settings! {
+    pub(crate) const UNINSTALL_FLAGS = [
+        UNINSTALL_YES: bool {
+            flag: "yes",
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Do not ask first.",
+        }
+    ];
+}
+
+define_settings! {
     pub(crate) const CLEANUP_FLAGS = [
         DRY_RUN: bool {
             flag: "dry-run",
@@ -161,6 +172,9 @@ pub(crate) enum Command {
     Drill(DrillOptions),
     Cleanup {
         dry_run: bool,
+    },
+    Uninstall {
+        is_confirmed: bool,
     },
     RouterConfig(RouterConfigOptions),
     /// A command of the cloud provider, with the arguments that it parses itself.
@@ -281,6 +295,17 @@ pub(crate) fn parse<'a>(
             }
             Command::Cleanup { dry_run: parsed.get(&DRY_RUN) }
         }
+        "uninstall" => {
+            parsed = with(UNINSTALL_FLAGS);
+            if parsed.configured(&NAMESPACE).is_some() || parsed.configured(&OUTPUT_FLAG).is_some()
+            {
+                parsed.errors.push(
+                    "uninstall covers all namespaces, and prints text: leave out -n and -o"
+                        .to_owned(),
+                );
+            }
+            Command::Uninstall { is_confirmed: parsed.get(&UNINSTALL_YES) }
+        }
         "drill" => {
             parsed = with(DRILL_FLAGS);
             Command::Drill(drill_options(&mut parsed))
@@ -314,9 +339,27 @@ pub(crate) fn parse<'a>(
     ))
 }
 
+impl Args<'_> {
+    /// Loads the credentials. Nothing is sent yet.
+    pub(crate) async fn connect(&self) -> Result<Api, String> {
+        Api::connect(&self.kubeconfigs, self.request_timeout)
+            .await
+            .map_err(|error| error.to_string())
+    }
+}
+
 fn unknown_command_message(word: &str) -> String {
-    let own =
-        ["status", "explain", "doctor", "drill", "router-config", "cleanup", "version", "help"];
+    let own = [
+        "status",
+        "explain",
+        "doctor",
+        "drill",
+        "router-config",
+        "cleanup",
+        "uninstall",
+        "version",
+        "help",
+    ];
     let names: Vec<&str> = own.into_iter().chain(COMMANDS.map(|command| command.name)).collect();
     format!("unknown command {word:?}{}; see {PROGRAM_NAME} --help", did_you_mean(word, &names))
 }

@@ -7,15 +7,17 @@ mod allocation;
 mod announcement;
 
 use crate::facts::Facts;
-use crate::facts::answers::{BgpStatus, NodeStatus, ServiceStatus};
-use crate::facts::pods::Workload;
+use crate::facts::answers::{BgpStatus, NodeStatus};
 use crate::facts::service::ServiceFacts;
 use crate::output::Level;
+use cloud_provider::commands::installation::pods::Workload;
 use ipam::report::pools_report::WaitingService;
 use serde::Serialize;
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use types::address::Vip;
+use types::node_status::ServiceStatus;
+use types::node_status::problem::ServiceCause;
 use types::placement::settings::ServiceSettings;
 use types::placement::{Placement, place};
 use types::pools::Pool;
@@ -70,6 +72,7 @@ impl LinkName {
             | Reason::NotAllowed
             | Reason::CloudRequestFailed
             | Reason::RequestNotMet
+            | Reason::AddressReplaced
             | Reason::ExternalIPsUnsafe
             | Reason::AddressConflict
             | Reason::AddressInvalid
@@ -121,6 +124,7 @@ impl LinkName {
             | Reason::AddressAllocated
             | Reason::AddressMoved
             | Reason::VIPUsedAsNodeAddress
+            | Reason::ForeignControlPlaneAddress
             | Reason::NodeAvoided
             | Reason::NoHellos
             | Reason::TenantsNotIsolated
@@ -142,20 +146,25 @@ impl LinkName {
     }
 
     /// Returns the link and the reason for a `cause` in `/status`.
-    fn of_cause(cause: &str) -> (Self, Reason) {
+    fn of_cause(cause: ServiceCause) -> (Self, Reason) {
         match cause {
-            "class" => (Self::Service, Reason::WrongClass),
-            "ignored" | "deleting" => (Self::Service, Reason::Ignored),
-            "limitExceeded" => (Self::Service, Reason::LimitExceeded),
-            "interfaceInvalid" => (Self::Service, Reason::InterfaceInvalid),
-            "addressInvalid" => (Self::Address, Reason::AddressInvalid),
-            "addressTaken" => (Self::Address, Reason::AddressTaken),
-            "notAllowed" => (Self::Address, Reason::NotAllowed),
-            "noEndpoints" => (Self::Endpoints, Reason::NoEndpoints),
-            "interface" | "noCandidate" | "poolUnknown" | "modeUnsupported" | "starting" => {
-                (Self::Candidates, Reason::NotAnnounced)
-            }
-            _ => (Self::Address, Reason::NoAddress),
+            ServiceCause::Class => (Self::Service, Reason::WrongClass),
+            ServiceCause::Ignored | ServiceCause::Deleting => (Self::Service, Reason::Ignored),
+            ServiceCause::LimitExceeded => (Self::Service, Reason::LimitExceeded),
+            ServiceCause::InterfaceInvalid => (Self::Service, Reason::InterfaceInvalid),
+            ServiceCause::AddressInvalid => (Self::Address, Reason::AddressInvalid),
+            ServiceCause::AddressTaken => (Self::Address, Reason::AddressTaken),
+            ServiceCause::NotAllowed => (Self::Address, Reason::NotAllowed),
+            ServiceCause::NoEndpoints => (Self::Endpoints, Reason::NoEndpoints),
+            ServiceCause::Interface
+            | ServiceCause::NoCandidate
+            | ServiceCause::PoolUnknown
+            | ServiceCause::ModeUnsupported
+            | ServiceCause::Starting => (Self::Candidates, Reason::NotAnnounced),
+            ServiceCause::NoAddress
+            | ServiceCause::Dhcp
+            | ServiceCause::NameNotResolved
+            | ServiceCause::Unknown => (Self::Address, Reason::NoAddress),
         }
     }
 }
@@ -387,8 +396,8 @@ impl<'a> Diagnosis<'a> {
         // Before the owner: a Service without endpoints rightly has none.
         announcement::add_endpoints(self, &subject, &mut chain);
         if let Some(refusal) = self.refusal_of_nodes(&subject) {
-            let (name, reason) = LinkName::of_cause(&refusal.cause);
-            chain.add(name, Link::fails(reason, &*refusal.why));
+            let (name, reason) = LinkName::of_cause(refusal.cause.unwrap_or(ServiceCause::Unknown));
+            chain.add(name, Link::fails(reason, refusal.why.clone().unwrap_or_default()));
         }
         add_findings_of_doctor(service, &mut chain);
         let problem = service.service.ready().and_then(link_of_condition);
@@ -412,7 +421,8 @@ impl<'a> Diagnosis<'a> {
         let announcers: Vec<_> =
             self.announcers.iter().filter(|(_, settings)| settings.serves(service)).collect();
         let mut addresses = facts.addresses();
-        // Then kube-vip announces what another controller writes into the status.
+        // With these settings kube-vip announces the addresses that another controller writes into the
+        // status.
         if addresses.is_empty() && announcers.iter().any(|(_, settings)| settings.leaves_status)
             || announcers.iter().any(|(_, settings)| settings.follows(service))
         {
@@ -466,14 +476,20 @@ impl<'a> Diagnosis<'a> {
                 .as_ref()
                 .is_some_and(|owner| self.statuses.iter().all(|(node, _)| node != owner)),
         };
-        let says_something = |report: &&ServiceStatus| match report.cause.as_str() {
-            // These are about the node that was asked, or about one of several DaemonSets.
-            "interface" | "starting" | "addressTaken" | "class" => !works_elsewhere,
-            // The links before know more.
-            "noAddress" | "ignored" => false,
-            _ => true,
-        };
-        reports.filter(says_something).min_by_key(|report| report.cause == "class")
+        let says_something =
+            |report: &&ServiceStatus| match report.cause.unwrap_or(ServiceCause::Unknown) {
+                // These causes may apply only to the node that was asked, or to one of several DaemonSets.
+                ServiceCause::Interface
+                | ServiceCause::Starting
+                | ServiceCause::AddressTaken
+                | ServiceCause::Class => !works_elsewhere,
+                // Earlier links of the chain explain these causes in more detail.
+                ServiceCause::NoAddress | ServiceCause::Ignored => false,
+                _ => true,
+            };
+        reports
+            .filter(says_something)
+            .min_by_key(|report| report.cause == Some(ServiceCause::Class))
     }
 }
 

@@ -1,13 +1,14 @@
 //! `kubectl vip cleanup`: removes what both programs have left in the cluster.
 
 mod leftovers;
+pub(crate) mod uninstall;
 
-use crate::api::{Api, RequestError, all_objects, objects_in};
 use crate::args::Args;
 use crate::facts::HeldLease;
-use crate::facts::pods::Workload;
-use crate::gather::list_pods_of_all_installations;
 use crate::output::{Level, Report, Style, count, line};
+use cloud_provider::commands::api::{Api, RequestError, all_objects, objects_in};
+use cloud_provider::commands::installation::pods::Workload;
+use cloud_provider::commands::installation::{Installation, Search};
 use futures::{StreamExt, stream};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Service;
@@ -30,41 +31,56 @@ const LEASE_OBSERVATION_SECONDS: u32 = 12;
 const CONCURRENT_WRITES: usize = 16;
 /// Another controller may write a Service between our read and our write.
 const ATTEMPTS: usize = 3;
+/// What is outside the API server, so that this command cannot remove it.
+const STAYS: [&str; 3] = [
+    "addresses that are reserved at a cloud, which cost money until you give them back there",
+    "port mappings in the router, until they expire or you delete them there",
+    "empty nftables tables of kube-vip on the nodes, until a reboot",
+];
 
 /// The output.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Cleanup {
     dry_run: bool,
-    /// The workloads that have to be removed first. manifests/uninstall.sh reads them from the text.
+    /// The workloads that have to be removed first.
     running: Vec<String>,
     /// Each Service with the addresses that leave its status.
     services: BTreeMap<String, Vec<IpAddr>>,
     leases: Vec<String>,
+    stays: &'static [&'static str],
     errors: Vec<String>,
 }
 
 pub(crate) async fn run(args: &Args<'_>, dry_run: bool) -> Result<ExitCode, String> {
-    let api = Api::connect(args).await?;
-    let pods = list_pods_of_all_installations(&api)
-        .await
-        .map_err(|error| format!("cannot list the pods of kube-vip: {error}"))?;
+    let api = args.connect().await?;
+    let (_, running) = find_programs(&api).await?;
+    Ok(clean(&api, running, dry_run).await?.print(args))
+}
+
+/// Returns the installation, and the descriptions of its workloads that write to Services.
+async fn find_programs(api: &Api) -> Result<(Installation, Vec<String>), String> {
+    let installation = Installation::discover(api, Search::Complete).await;
+    if let Some(error) = &installation.pods_error {
+        return Err(format!("cannot list the pods of kube-vip: {error}"));
+    }
     // A deleted pod on a lost node must not block the removal.
-    let workloads = Workload::all(pods, |_| false);
-    let mut cleanup = Cleanup {
-        dry_run,
-        running: running_workloads(&api, workloads).await,
-        ..Cleanup::default()
-    };
+    let running =
+        running_workloads(api, installation.workloads(|_| false).unwrap_or_default()).await;
+    Ok((installation, running))
+}
+
+async fn clean(api: &Api, running: Vec<String>, dry_run: bool) -> Result<Cleanup, String> {
+    let mut cleanup = Cleanup { dry_run, running, stays: &STAYS, ..Cleanup::default() };
     if !dry_run && !cleanup.running.is_empty() {
         return Err(format!(
             "nothing was changed, because this still runs: {}. Remove it first, with make uninstall or helm uninstall",
             cleanup.running.join("; ")
         ));
     }
-    let leases = list_leases(&api).await?;
+    let leases = list_leases(api).await?;
     if !dry_run {
-        ensure_not_renewed(&api, &leases).await?;
+        ensure_not_renewed(api, &leases).await?;
     }
 
     let services: Vec<Value> = api
@@ -72,7 +88,7 @@ pub(crate) async fn run(args: &Args<'_>, dry_run: bool) -> Result<ExitCode, Stri
         .await
         .map_err(|error| format!("cannot list the Services: {error}"))?;
     let clean = async |found: Leftovers| {
-        let result = if dry_run { Ok(()) } else { clean_service(&api, &found.key).await };
+        let result = if dry_run { Ok(()) } else { clean_service(api, &found.key).await };
         (found, result)
     };
     let mut results = stream::iter(services.iter().filter_map(Leftovers::of_service))
@@ -97,7 +113,7 @@ pub(crate) async fn run(args: &Args<'_>, dry_run: bool) -> Result<ExitCode, Stri
             Err(error) => cleanup.errors.push(format!("cannot delete the Lease {key}: {error}")),
         }
     }
-    Ok(cleanup.print(args))
+    Ok(cleanup)
 }
 
 /// Describes the workloads that write to Services. One for the control plane alone may go on running.
@@ -188,12 +204,16 @@ async fn write_service(api: &Api, key: &ObjectKey) -> Result<(), RequestError> {
     // A merge patch replaces whole lists, so it must fail if others have changed them.
     let version = |object: &Value| json!(object.pointer("/metadata/resourceVersion"));
     let mut object: Value = api.get(services(), &key.name).await?;
-    let Some(Leftovers { mut metadata, status, .. }) = Leftovers::of_service(&object) else {
+    let Some(Leftovers { mut metadata, removes_spec_address, status, .. }) =
+        Leftovers::of_service(&object)
+    else {
         return Ok(());
     };
-    if !metadata.is_empty() {
+    if !metadata.is_empty() || removes_spec_address {
         metadata.insert("resourceVersion".to_owned(), version(&object));
-        object = api.patch(services(), &key.name, &json!({"metadata": metadata})).await?;
+        let spec = if removes_spec_address { json!({"loadBalancerIP": null}) } else { json!({}) };
+        object =
+            api.patch(services(), &key.name, &json!({"metadata": metadata, "spec": spec})).await?;
     }
     if !status.is_empty() {
         let patch = json!({"metadata": {"resourceVersion": version(&object)}, "status": status});
@@ -211,6 +231,9 @@ impl Report for Cleanup {
             lines.push(format!("Service {key}: {addresses}"));
         }
         lines.extend(self.leases.iter().map(|key| format!("Lease {key}")));
+        lines.extend(
+            self.stays.iter().map(|what| format!("Not removed, if there are any: {what}.")),
+        );
         let (services, leases) =
             (count(self.services.len(), "Service"), count(self.leases.len(), "Lease"));
         lines.push(if self.dry_run {

@@ -1,12 +1,12 @@
 //! `kubectl vip doctor`: runs `kube-vip doctor` in the pod of each node, and merges the findings.
 
-use crate::api::{Api, all_objects};
 use crate::args::{Args, DoctorOptions};
-use crate::facts::pods::{Pod, Workload};
 use crate::facts::service::DoctorFinding;
-use crate::gather::list_pods;
 use crate::output::{Level, Report, Style, continued_row, count, line};
+use cloud_provider::commands::api::all_objects;
 use cloud_provider::commands::containers::ANNOUNCER_COMMANDS;
+use cloud_provider::commands::installation::pods::Pod;
+use cloud_provider::commands::installation::{Installation, Search};
 use futures::{StreamExt, stream};
 use k8s_openapi::api::core::v1;
 use serde::{Deserialize, Serialize};
@@ -56,15 +56,18 @@ struct MergedFinding {
 type Examination = (String, Result<Vec<DoctorFinding>, String>);
 
 pub(crate) async fn run(args: &Args<'_>, options: &DoctorOptions) -> Result<ExitCode, String> {
-    let api = Api::connect(args).await?;
-    let (pods, nodes) =
-        tokio::join!(list_pods(&api), api.list::<NodeObject>(all_objects::<v1::Node>(), ""));
-    let pods = pods.map_err(|error| format!("cannot list the pods of kube-vip: {error}"))?;
+    let api = args.connect().await?;
+    let (installation, nodes) = tokio::join!(
+        Installation::discover(&api, Search::Fast),
+        api.list::<NodeObject>(all_objects::<v1::Node>(), "")
+    );
     let notes = nodes.as_ref().err().map(|error| format!("cannot read the Nodes: {error}"));
     let nodes = nodes.into_iter().flatten().map(convert_node);
     let lost: BTreeSet<_> =
         nodes.filter(|node| node.health == NodeHealth::FAILING).map(|node| node.name.0).collect();
-    let workloads = Workload::all(pods, |node| lost.contains(node));
+    let workloads = installation
+        .workloads(|node| lost.contains(node))
+        .map_err(|error| format!("cannot list the pods of kube-vip: {error}"))?;
 
     let all = workloads
         .iter()
@@ -132,7 +135,7 @@ pub(crate) async fn examine(args: &Args<'_>, pod: &Pod) -> Result<Vec<DoctorFind
 async fn read(pipe: Option<impl AsyncRead + Unpin>) -> Vec<u8> {
     let mut bytes = Vec::new();
     if let Some(pipe) = pipe {
-        // What has arrived before an error is judged by itself.
+        // Ignore a read error: the caller parses whatever has arrived before it.
         drop(pipe.take(MAX_OUTPUT_LEN).read_to_end(&mut bytes).await);
     }
     bytes

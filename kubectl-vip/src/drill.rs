@@ -5,12 +5,12 @@ mod cordon;
 mod plan;
 mod timeline;
 
-use crate::api::Api;
 use crate::args::{Args, DrillOptions};
 use crate::facts::answers::NodeStatus;
 use crate::gather::{Subject, find_service, gather, read_service};
 use crate::output::{Level, Report, Style, count, line};
 use clients::{Clients, HeldConnections, SURVIVAL_TIME};
+use cloud_provider::commands::api::Api;
 use plan::Plan;
 use serde::Serialize;
 use shared::cli::print_stderr;
@@ -65,7 +65,7 @@ impl Interrupts {
 }
 
 pub(crate) async fn run(args: &Args<'_>, options: &DrillOptions) -> Result<ExitCode, String> {
-    let api = Api::connect(args).await?;
+    let api = args.connect().await?;
     let service = find_service(&api, args, &options.service).await?;
     let facts = gather(&api, args, Subject::Service(Box::new(service.clone()))).await?;
     facts.notes.iter().for_each(|note| print_stderr(&line(note)));

@@ -1,14 +1,13 @@
 //! `kubectl vip explain`: the chain of one Service, and a connection from this machine.
 
-use crate::api::Api;
 use crate::args::{Args, ExplainOptions};
 use crate::chain::{Chain, Diagnosis, Link, LinkName};
 use crate::doctor::examine;
 use crate::facts::Facts;
-use crate::facts::pods::Workload;
 use crate::facts::service::{DoctorFinding, ServiceFacts};
 use crate::gather::{Subject, find_service, gather};
 use crate::output::{Level, Report, Style, continued_row, line};
+use cloud_provider::commands::installation::pods::Workload;
 use futures::future::join_all;
 use serde::Serialize;
 use std::io::ErrorKind;
@@ -56,7 +55,7 @@ pub(crate) struct Connection {
 }
 
 pub(crate) async fn run(args: &Args<'_>, options: &ExplainOptions) -> Result<ExitCode, String> {
-    let api = Api::connect(args).await?;
+    let api = args.connect().await?;
     let mut service = find_service(&api, args, &options.service).await?;
     let mut facts = gather(&api, args, Subject::Service(Box::new(service.clone()))).await?;
     let chain = Diagnosis::new(&facts).chain(&service);
@@ -71,7 +70,7 @@ pub(crate) async fn run(args: &Args<'_>, options: &ExplainOptions) -> Result<Exi
         targets.truncate(MAX_CONNECTIONS);
     }
     let connections = join_all(targets.into_iter().map(connect)).await;
-    // 0.4.0 writes no condition, and tells a foreign subnet only there.
+    // Version 0.4.0 writes no Ready condition, and reports an address in a foreign subnet only in `doctor`.
     if service.service.ready().is_none() || connections.iter().any(|connection| !connection.ok) {
         match ask_doctor(args, &facts, &service, &chain).await {
             Ok(findings) => service.findings = findings,
@@ -144,7 +143,8 @@ fn link_of_refusal(connections: &[Connection]) -> Option<Link> {
 impl Explanation {
     pub(crate) fn new(facts: &Facts, service: &ServiceFacts, connections: Vec<Connection>) -> Self {
         let mut chain = Diagnosis::new(facts).chain(service);
-        // It has an address from elsewhere, so the advice to create it again would break it.
+        // The Service has an address from another load balancer, so the usual advice to create it again
+        // without a class would break it.
         if chain.is_left_alone
             && let Some(link) = chain.links.get_mut(&LinkName::Service)
             && link.is(Reason::WrongClass)

@@ -2,12 +2,11 @@
 //! `None` or missing, and has a note.
 
 pub(crate) mod answers;
-pub(crate) mod pods;
 pub(crate) mod service;
 
 use crate::facts::answers::Answers;
-use crate::facts::pods::{Pod, Workload};
 use crate::facts::service::{Endpoints, ServiceFacts};
+use cloud_provider::commands::installation::pods::{Pod, Workload};
 use ipam::report::check_config_map::validate;
 use ipam::report::findings::Finding;
 use ipam::report::pools_report::Report;

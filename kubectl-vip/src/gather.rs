@@ -1,14 +1,16 @@
 //! Reads the [`Facts`]: all lists at once, then a bounded number of pods. No request is made per
 //! Service.
 
-use crate::api::{Api, RequestError, all_objects, objects_in};
 use crate::args::{Args, ServiceName};
 use crate::facts::answers::Answers;
-use crate::facts::pods::{Pod, PodObject, Right, Workload};
 use crate::facts::service::{Endpoints, ServiceFacts};
 use crate::facts::{Facts, HeldLease, PoolFacts, Provider};
+use crate::kubeconfig::default_namespace;
+use cloud_provider::commands::api::{Api, RequestError, all_objects, objects_in};
+use cloud_provider::commands::installation::pods::{Pod, Right, Workload};
+use cloud_provider::commands::installation::{Installation, SYSTEM_NAMESPACE, Search};
 use cloud_provider::commands::pools::list_reserved_addresses;
-use cloud_provider::commands::running_provider::{self, PART_OF_KUBE_VIP};
+use cloud_provider::commands::running_provider;
 use cloud_provider::config::ClusterOptions;
 use futures::future::{OptionFuture, join_all};
 use ipam::report::snapshot::Snapshot;
@@ -35,14 +37,10 @@ use types::spelling::did_you_mean;
 use types::text::short_list;
 
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
-const SYSTEM_NAMESPACE: &str = "kube-system";
 /// Most pods that are asked. Each knows all Services, and a cluster may have a thousand.
 const MAX_ASKED_PODS: usize = 16;
 /// Most workloads whose rights are checked.
 const MAX_REVIEWED_WORKLOADS: usize = 8;
-/// Pods without our label that no controller has made, which static pods are.
-const UNLABELLED_STATIC_PODS: &str =
-    "app.kubernetes.io/part-of!=kube-vip,!controller-revision-hash,!pod-template-hash";
 
 /// What the facts are for.
 #[derive(Debug)]
@@ -76,11 +74,20 @@ pub(crate) async fn gather(api: &Api, args: &Args<'_>, subject: Subject) -> Resu
         Subject::Service(service) => (Some(*service), None),
     };
     let mut facts = Facts::default();
-    let (services, nodes, pods, (allocation, provider, notes), announcer_leader, endpoints) = tokio::join!(
+    let programs = async {
+        let installation = Installation::discover(api, Search::Fast).await;
+        (read_allocation(api, args, &installation, single.as_ref()).await, installation)
+    };
+    let (
+        services,
+        nodes,
+        ((allocation, provider, notes), installation),
+        announcer_leader,
+        endpoints,
+    ) = tokio::join!(
         api.list::<ServiceObject>(all_objects::<v1::Service>(), ""),
         api.list::<NodeObject>(all_objects::<v1::Node>(), ""),
-        list_pods(api),
-        read_allocation(api, args, single.as_ref()),
+        programs,
         held_lease(api, ObjectKey::new(SYSTEM_NAMESPACE, "plndr-svcs-lock")),
         list_endpoints(api, single.as_ref(), namespace.as_deref()),
     );
@@ -90,11 +97,12 @@ pub(crate) async fn gather(api: &Api, args: &Args<'_>, subject: Subject) -> Resu
     let mut services = noted(services, "the Services of all namespaces", &mut facts.notes);
     let has_all_services = services.is_some();
     if !has_all_services && single.is_none() {
-        let own = objects_in::<v1::Service>(namespace.as_ref().unwrap_or(&api.default_namespace));
+        let own = objects_in::<v1::Service>(
+            namespace.as_ref().unwrap_or(&default_namespace(&args.kubeconfigs)),
+        );
         services = noted(api.list(own, "").await, "the Services", &mut facts.notes);
         facts.are_services_unread = services.is_none();
     }
-    let pods = noted(pods, "the pods of kube-vip", &mut facts.notes);
     facts.announcer_leader = announcer_leader.map(|lease| lease.holder);
     facts.provider = provider;
     facts.notes.extend(notes);
@@ -109,7 +117,8 @@ pub(crate) async fn gather(api: &Api, args: &Args<'_>, subject: Subject) -> Resu
     for node in noted(nodes, "the Nodes", &mut facts.notes).unwrap_or_default() {
         add_node(node, &mut facts, &mut snapshot);
     }
-    facts.workloads = pods.map(|pods| Workload::all(pods, |node| facts.is_lost(node)));
+    let workloads = installation.workloads(|node| facts.is_lost(node));
+    facts.workloads = noted(workloads, "the pods of kube-vip", &mut facts.notes);
     let listed = services.into_iter().flatten().map(ServiceFacts::new);
     let is_single = single.is_some();
     if let Some(single) = single {
@@ -158,64 +167,21 @@ fn add_services(
     facts.services.sort_by(|one, other| one.service.key.cmp(&other.service.key));
 }
 
-/// Finds the pods of both programs by their label. Those from the manifests of the original have
-/// none, and are in `kube-system`.
-pub(crate) async fn list_pods(api: &Api) -> Result<Vec<Pod>, RequestError> {
-    let in_system = || objects_in::<v1::Pod>(SYSTEM_NAMESPACE);
-    let (labelled, static_pods) = tokio::join!(
-        api.list::<PodObject>(all_objects::<v1::Pod>(), PART_OF_KUBE_VIP),
-        api.list::<PodObject>(in_system(), UNLABELLED_STATIC_PODS),
-    );
-    let failure = labelled.as_ref().err().cloned();
-    let found = failure.is_none();
-    let mut pods: Vec<Pod> = labelled.into_iter().flatten().filter_map(Pod::new).collect();
-    let has = |is_announcer| pods.iter().any(|pod| pod.container.is_announcer == is_announcer);
-    let others = if has(true) && has(false) {
-        static_pods
-    } else {
-        // Only now: in a large cluster these are thousands.
-        api.list(in_system(), if found { "app.kubernetes.io/part-of!=kube-vip" } else { "" }).await
-    };
-    match others {
-        Ok(others) => pods.extend(others.into_iter().filter_map(Pod::new)),
-        Err(error) if pods.is_empty() => return Err(error),
-        Err(_) => {}
-    }
-    match failure {
-        // It may be installed in a namespace that could not be read.
-        Some(error) if pods.is_empty() => Err(error),
-        _ => Ok(pods),
-    }
-}
-
-/// Also finds pods of the original that run beside ours, which [`list_pods`] leaves out to be fast.
-pub(crate) async fn list_pods_of_all_installations(api: &Api) -> Result<Vec<Pod>, RequestError> {
-    let by_name = "app.kubernetes.io/name in (kube-vip,kube-vip-ds,kube-vip-cloud-provider)";
-    let (ours, named, in_system) = tokio::try_join!(
-        api.list_current::<PodObject>(all_objects::<v1::Pod>(), PART_OF_KUBE_VIP),
-        api.list_current(all_objects::<v1::Pod>(), by_name),
-        api.list_current(objects_in::<v1::Pod>(SYSTEM_NAMESPACE), ""),
-    )?;
-    Ok([ours, named, in_system].into_iter().flatten().filter_map(Pod::new).collect())
-}
-
 /// What the cloud provider reads, but for Services and Nodes.
 struct Allocation {
     snapshot: Snapshot,
     control_plane_leases: Vec<HeldLease>,
 }
 
-/// Finds the cloud provider, of several that for `service`, and reads what it reads.
+/// Chooses the cloud provider, of several that for `service`, and reads what it reads.
 async fn read_allocation(
     api: &Api,
     args: &Args<'_>,
+    installation: &Installation,
     service: Option<&ServiceFacts>,
 ) -> (Allocation, Provider, Vec<String>) {
     let mut notes = Vec::new();
-    let listed = timeout(api.timeout, running_provider::list(&api.client)).await;
-    let listed =
-        listed.unwrap_or_else(|_| Err("cannot find the cloud provider in time".to_owned()));
-    let workloads = listed.map_err(|note| notes.push(note)).unwrap_or_default();
+    let workloads = installation.providers().map_err(|note| notes.push(note)).unwrap_or_default();
     let given = ClusterOptions::from_environment(args.environment);
     let class = service.map_or(&given.class, |facts| &facts.service.load_balancer_class);
     let chosen = running_provider::choose(&workloads, &given, class.as_deref());
@@ -243,7 +209,8 @@ async fn read_allocation(
     let data = noted(data, &format!("the ConfigMap {}", options.pools), &mut notes);
     let mut events = Vec::new();
     let mut names = None;
-    // Without the pools, nobody misses the rest.
+    // Reserved addresses and namespaces matter only together with the pools. If the ConfigMap could not be
+    // read, errors in reading them are not reported.
     if let Some(data) = data {
         let (addresses, unread) = reserved.unwrap_or_default();
         events = addresses;
@@ -263,8 +230,7 @@ async fn read_allocation(
         workload.and_then(|found| found.container.switch("tenant-isolation", "tenant_isolation"));
     snapshot.installation.tenant_isolation = isolates.unwrap_or_default();
     let provider = Provider {
-        workload: workload
-            .map(|found| format!("{} {}/{}", found.kind, found.namespace, found.name)),
+        workload: workload.map(ToString::to_string),
         class: options.class,
         all_classes,
         has_cloud: options.has_cloud,
@@ -325,7 +291,7 @@ async fn look_closer(api: &Api, facts: &mut Facts, is_single: bool) {
         }
     }
     for workload in facts.workloads.iter_mut().flatten() {
-        workload.use_reported_settings(&facts.answers);
+        workload.use_reported_settings(|pod| facts.answers.get(pod)?.summary.as_ref());
     }
     noted(forbidden.map_or(Ok(()), Err), "the state of the nodes", &mut facts.notes);
     let denied: Result<Vec<_>, _> = denied.into_iter().collect();
@@ -369,14 +335,16 @@ pub(crate) fn questions(facts: &Facts, is_single: bool) -> Vec<Question<'_>> {
             let is_owner = owners.contains(pod.node.as_str());
             let has_endpoint = is_single
                 && facts.endpoints.values().any(|endpoints| endpoints.nodes.contains(&pod.node));
-            // A few of each workload and state, before many owners fill all places.
+            // Only `MAX_ASKED_PODS` pods are asked. Owners come first if they are few. Next come two ready
+            // and two unready pods of each workload, so that many owners cannot take all places.
             let rank = (!(is_owner && has_few_owners), *alike > 2, !is_owner, !has_endpoint);
             ranked.extend(pod.http_port.map(|port| (rank, workload, pod, port)));
         }
     }
     ranked.sort_by_key(|(rank, ..)| *rank);
-    // `/status` has all Services, so it is large. With conditions, nobody has to be asked for them.
-    // But only the nodes know an owner that still leaves its address to another program.
+    // `/status` lists all Services, so it is large, and their Ready conditions usually say enough. It is
+    // needed for a Service without that condition, or with the reason NotAnnounced: only the nodes know of an
+    // owner that still leaves its address to another program.
     let needs_nodes = facts.services.iter().any(|facts| match facts.service.ready() {
         Some(Ready::NotAnnounced(problem)) => problem.is(Reason::NotAnnounced),
         ready => ready.is_none(),
@@ -388,7 +356,7 @@ pub(crate) fn questions(facts: &Facts, is_single: bool) -> Vec<Question<'_>> {
         let is_wanted = (serves && needs_nodes) || workload.control_plane_address().is_some();
         // An owner is not ready while another host has one of its addresses.
         let knows_services = pod.is_ready || !is_no_owner;
-        // Two, since one may not answer.
+        // Ask two pods of each workload, since one may not answer.
         let asked = asked_for_status.iter().filter(|name| **name == &workload.name).count();
         let status = (is_single && serves) || (is_wanted && knows_services && asked < 2);
         if status {
@@ -414,11 +382,16 @@ async fn ask(api: &Api, question: &Question<'_>) -> Result<Answers, RequestError
     }
     let (status, bgp) = (status.transpose(), bgp.transpose());
     let error = ready.as_ref().err().or(status.as_ref().err()).or(bgp.as_ref().err());
+    let silence = error.map(|error| match ready {
+        Ok(_) => error.to_string(),
+        Err(_) => format!(
+            "{error}; the API server has to reach TCP port {port} of the nodes, \
+             so open it in their firewall"
+        ),
+    });
     Ok(Answers {
-        silence: error.map(|error| match ready {
-Ok(_) => error.to_string(),
-Err(_) => format!("{error}; the API server has to reach TCP port {port} of the nodes, so open it in their firewall"),
-}), summary: summary.ok(),
+        silence,
+        summary: summary.ok(),
         ready: ready.ok().map(|answer| answer.map(drop)),
         status: status.ok().flatten(),
         bgp: bgp.ok().flatten(),
@@ -433,20 +406,29 @@ async fn denied_rights(
     pools: &ObjectKey,
 ) -> Result<Vec<Right>, RequestError> {
     let Some(ObjectKey { namespace, name }) = &workload.account else { return Ok(Vec::new()) };
-    let review = async |right: Right| {
+    let is_denied = async |verb: &str, right: &Right| {
         let (resource, subresource) =
             right.resource.split_once('/').unwrap_or((right.resource, ""));
         let review = json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": {
             "user": format!("system:serviceaccount:{namespace}:{name}"),
             "groups": ["system:authenticated", "system:serviceaccounts", format!("system:serviceaccounts:{namespace}")],
             "resourceAttributes": {
-                "verb": right.verb, "resource": resource, "subresource": subresource,
+                "verb": verb, "resource": resource, "subresource": subresource,
                 "namespace": right.namespace, "name": right.name,
             },
         }});
         let answer = api.create(all_objects::<SubjectAccessReview>(), &review).await?;
-        let is_denied = answer.pointer("/status/allowed") == Some(&Value::Bool(false));
-        Ok(is_denied.then_some(right))
+        Ok::<_, RequestError>(answer.pointer("/status/allowed") == Some(&Value::Bool(false)))
+    };
+    let review = async |right: Right| {
+        if !is_denied(right.verb, &right).await? {
+            return Ok(None);
+        }
+        // The roles of the original allow only updates, which both programs then use.
+        if right.verb == "patch" && !is_denied("update", &right).await? {
+            return Ok(None);
+        }
+        Ok(Some(right))
     };
     let reviews = join_all(workload.needed_rights(pools).into_iter().map(review)).await;
     reviews.into_iter().filter_map(Result::transpose).collect()
@@ -482,7 +464,8 @@ pub(crate) async fn find_service(
         namespace = Some(found.pop().ok_or_else(|| format!("no namespace has a Service {name}"))?);
     }
     let namespace = namespace.or_else(|| args.namespace.clone());
-    let key = ObjectKey::new(namespace.unwrap_or_else(|| api.default_namespace.clone()), name);
+    let key =
+        ObjectKey::new(namespace.unwrap_or_else(|| default_namespace(&args.kubeconfigs)), name);
     match read_service(api, &key).await {
         Err(RequestError::NotFound(_)) => {
             let all = list().await.unwrap_or_default();

@@ -2,6 +2,7 @@
 
 use crate::args::{
     CLEANUP_FLAGS, DOCTOR_FLAGS, DRILL_FLAGS, EXPLAIN_FLAGS, KUBECTL_FLAGS, ROUTER_CONFIG_FLAGS,
+    UNINSTALL_FLAGS,
 };
 use cloud_provider::commands::{check, help as provider, import, pools};
 use shared::cli::OUTPUT_FLAG;
@@ -11,7 +12,9 @@ use types::settings::Setting;
 pub(crate) const PROGRAM: Page = Page {
     name: "kubectl vip",
     summary: "kubectl vip says whether Services of type LoadBalancer work, and why not",
-    description: &["It needs only a kubeconfig. Only drill and cleanup change the cluster."],
+    description: &[
+        "It needs only a kubeconfig. Only drill, cleanup and uninstall change the cluster.",
+    ],
     usage: &["kubectl vip COMMAND [OPTIONS]"],
     commands: &[
         STATUS,
@@ -23,6 +26,7 @@ pub(crate) const PROGRAM: Page = Page {
         CHECK,
         IMPORT,
         CLEANUP,
+        UNINSTALL,
         VERSION,
     ],
     examples: &[STATUS_EXAMPLE, EXPLAIN_EXAMPLE],
@@ -167,6 +171,18 @@ const CLEANUP: Page = Page {
     }],
     options: || with_output(CLEANUP_FLAGS),
     notes: &["Exit status: 0 if nothing is left, else 1; 2 on a usage error. It can be repeated."],
+    ..Page::EMPTY
+};
+
+const UNINSTALL: Page = Page {
+    name: "uninstall",
+    summary: "Remove what the manifests have installed, and run cleanup",
+    description: &["It names the Services that become unreachable, and asks first. It leaves the \
+        pools and the control-plane address alone, and refuses while a Helm release runs."],
+    usage: &["kubectl vip uninstall [OPTIONS]"],
+    examples: &[Example { purpose: "Remove both programs", command: "kubectl vip uninstall" }],
+    options: || option_groups(UNINSTALL_FLAGS),
+    notes: &["Exit status: 0 if it is complete, else 1; 2 on a usage error. It can be repeated."],
     ..Page::EMPTY
 };
 

@@ -1,6 +1,7 @@
 //! The user's choices in the kubeconfig files: the current context, and its namespace.
 
 use kube::config::Kubeconfig;
+use shared::kube_client::{KubeClientOptions, pod_namespace};
 use std::path::{Path, PathBuf};
 
 /// Returns the files that kubectl would read, in the order of their precedence. It skips missing ones.
@@ -13,7 +14,8 @@ pub(crate) fn read_all(explicit: Option<&Path>) -> Vec<Kubeconfig> {
             std::env::home_dir().map(|home| home.join(".kube/config")).into_iter().collect()
         }
     };
-    // The client reports a file that cannot be parsed. A pipe could be read only once, and is left to it.
+    // Skip files that cannot be parsed: the Kubernetes client reports them. Skip pipes, too: they can be read
+    // only once, and the client has to read them.
     paths
         .iter()
         .filter(|path| path.is_file())
@@ -31,6 +33,17 @@ pub(crate) fn namespace_of(files: &[Kubeconfig], name: &str) -> Option<String> {
     let named =
         files.iter().flat_map(|file| &file.contexts).find(|context| context.name == name)?;
     named.context.as_ref()?.namespace.clone().filter(|namespace| !namespace.is_empty())
+}
+
+/// Returns the namespace of the context, or of the pod that this runs in.
+pub(crate) fn default_namespace(options: &KubeClientOptions) -> String {
+    let files = read_all(options.explicit.as_deref());
+    let found = if files.is_empty() {
+        pod_namespace()
+    } else {
+        options.context.as_ref().and_then(|context| namespace_of(&files, context))
+    };
+    found.unwrap_or_else(|| "default".to_owned())
 }
 
 #[cfg(test)]

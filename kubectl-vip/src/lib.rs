@@ -4,9 +4,8 @@
 //!  API server, pods --gather--> Facts --chain--> a chain of links for each Service --> status, explain
 //! ```
 //!
-//! `facts` and `chain` are pure. Only `drill` and `cleanup` write to the cluster.
+//! `facts` and `chain` are pure. Only `drill`, `cleanup` and `uninstall` write to the cluster.
 
-mod api;
 mod args;
 mod chain;
 mod cleanup;
@@ -56,6 +55,7 @@ pub async fn run(arguments: Vec<String>, environment: &[(String, String)]) -> Ex
     };
     let ended = match command {
         Command::Cleanup { dry_run } => cleanup::run(&args, dry_run).await,
+        Command::Uninstall { is_confirmed } => cleanup::uninstall::run(&args, is_confirmed).await,
         Command::Status => status::run(&args).await,
         Command::Explain(options) => explain::run(&args, &options).await,
         Command::Doctor(options) => doctor::run(&args, &options).await,

@@ -4,12 +4,12 @@ mod bird;
 mod frr;
 mod side;
 
-use crate::api::{Api, all_objects};
 use crate::args::{Args, RouterConfigOptions, RouterSyntax};
 use crate::facts::{ConfigMapState, Facts};
 use crate::gather::{Subject, gather};
 use crate::output::line;
 use crate::router_config::side::{RouterSide, choose_peer, prefixes_for};
+use cloud_provider::commands::api::all_objects;
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1;
 use shared::cli::{print_stderr, print_stdout};
@@ -27,7 +27,7 @@ pub(crate) async fn run(
     args: &Args<'_>,
     options: &RouterConfigOptions,
 ) -> Result<ExitCode, String> {
-    let api = Api::connect(args).await?;
+    let api = args.connect().await?;
     let (facts, nodes) = tokio::join!(
         gather(&api, args, Subject::Services(None)),
         api.list::<NodeObject>(all_objects::<v1::Node>(), "")

@@ -1,13 +1,12 @@
 //! `kubectl vip status`: the installation on one screen, and a row for each Service.
 
-use crate::api::Api;
 use crate::args::Args;
 use crate::chain::Diagnosis;
-use crate::facts::pods::Workload;
 use crate::facts::service::ServiceFacts;
 use crate::facts::{ConfigMapState, Facts};
 use crate::gather::{Subject, gather};
 use crate::output::{Level, Report, Style, count, line};
+use cloud_provider::commands::installation::pods::Workload;
 use ipam::report::findings::{Rule, Severity};
 use ipam::report::pools_report::PoolCount;
 use serde::Serialize;
@@ -69,7 +68,7 @@ struct ServiceRow {
 type Row = (Level, String);
 
 pub(crate) async fn run(args: &Args<'_>) -> Result<ExitCode, String> {
-    let api = Api::connect(args).await?;
+    let api = args.connect().await?;
     let namespace = args.namespace.clone().filter(|_| !args.all_namespaces);
     let facts = gather(&api, args, Subject::Services(namespace)).await?;
     Ok(Status::new(&facts).print(args))
@@ -296,7 +295,7 @@ fn control_plane_rows(facts: &Facts) -> Vec<Row> {
         let answers = workload.pods.iter().filter_map(|pod| facts.answers.get(&pod.key));
         let groups = answers.flat_map(|answer| &answer.status).flat_map(|status| &status.groups);
         let group = groups
-            .filter(|group| group.is_control_plane())
+            .filter(|group| !group.role.is_services())
             .min_by_key(|group| group.owner.is_none());
         let holder = facts.control_plane_leases.first().map(|lease| &lease.holder);
         let is_working = workload.pods.iter().any(|pod| facts.fault_of(pod).is_none());

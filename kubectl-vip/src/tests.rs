@@ -4,11 +4,11 @@ mod cluster;
 
 use crate::chain::{Diagnosis, LinkName};
 use crate::explain::Explanation;
-use crate::facts::pods::Right;
 use crate::facts::{Facts, HeldLease};
 use crate::gather::questions;
 use crate::output::{Level, Report, Style};
 use crate::status::Status;
+use cloud_provider::commands::installation::pods::Right;
 use cluster::{ADDRESS, Cluster, announcer, condition, owning, pod, service, session};
 use serde_json::{Value, json};
 use types::annotations::{LOADBALANCER_IPS, POOL};
@@ -231,8 +231,7 @@ fn second_writer_of_the_status_is_named() {
 #[test]
 fn bgp_fails_without_any_session_and_warns_without_one() {
     let with = |faults: [Option<&str>; 2]| {
-        let routed =
-            json!({"routed": [{"address": ADDRESS, "nodeCount": 2, "nodes": [{"node": "n1"}]}]});
+        let routed = json!({"routed": [{"address": ADDRESS, "services": [], "nodeCount": 2, "nodes": [{"node": "n1", "standing": "fit"}]}]});
         let answers = ["n1", "n2"]
             .into_iter()
             .zip(faults)
@@ -346,7 +345,7 @@ fn working_service_of_another_class_gets_no_advice() {
 fn report(facts: &mut Facts, summary: serde_json::Value) {
     facts.answers.values_mut().next().unwrap().summary = serde_json::from_value(summary).unwrap();
     for workload in facts.workloads.iter_mut().flatten() {
-        workload.use_reported_settings(&facts.answers);
+        workload.use_reported_settings(|pod| facts.answers.get(pod)?.summary.as_ref());
     }
 }
 

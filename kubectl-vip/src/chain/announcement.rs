@@ -1,12 +1,13 @@
 //! The links after the address: who may announce it, who does, how, and to which pods it leads.
 
 use crate::chain::{Chain, Diagnosis, Link, LinkName, Subject};
-use crate::facts::answers::{Group, GroupAddress, Session};
+use crate::facts::answers::Session;
 use crate::facts::service::Endpoints;
 use crate::output::{Level, count};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use types::kubernetes::TrafficPolicy;
+use types::node_status::{AddressStatus, VipGroupStatus};
 use types::pools::PeerAddress;
 use types::ready::Ready;
 use types::reason::Reason;
@@ -131,7 +132,7 @@ pub(super) fn add_endpoints(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>, ch
 fn group_of<'a>(
     diagnosis: &Diagnosis<'a>,
     address: IpAddr,
-) -> Option<(&'a Group, &'a GroupAddress)> {
+) -> Option<(&'a VipGroupStatus, &'a AddressStatus)> {
     let views = diagnosis.statuses.iter().filter_map(|(_, status)| status.group_of(address));
     views.min_by_key(|(group, _)| (!group.ours, group.owner.is_none()))
 }
@@ -196,7 +197,12 @@ pub(super) fn add_owner(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>, chain:
     }
 }
 
-fn owner_by_nodes(subject: &Subject<'_>, group: &Group, entry: &GroupAddress, owner: &str) -> Link {
+fn owner_by_nodes(
+    subject: &Subject<'_>,
+    group: &VipGroupStatus,
+    entry: &AddressStatus,
+    owner: &str,
+) -> Link {
     let address = entry.address;
     let is_missing = group.ours && !group.routed && !entry.here;
     if is_missing && !subject.facts.published().contains(&address) {

@@ -6,11 +6,15 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;
 use serde_json::{Map, Value, json};
 use std::net::IpAddr;
+use types::allocation::served_mark;
 use types::annotations::{
-    CLEANUP_FINALIZER, CLUSTER, CONTROL_PLANE_ADDRESS, EPOCH, FENCE, FIELD_MANAGER, OWNED, PROBLEM,
-    RENEWED, SUBNETS, VIP_HOST,
+    ALLOCATION, CLEANUP_FINALIZER, CLUSTER, CONTROL_PLANE_ADDRESS, EPOCH, FENCE, FIELD_MANAGER,
+    LOADBALANCER_IPS, OWNED, PROBLEM, RENEWED, SUBNETS, VIP_HOST,
 };
-use types::kubernetes::ObjectKey;
+use types::kubernetes::{ObjectKey, Service};
+use types::limits::max_annotation_len;
+use types::ready::{Problem, Ready};
+use types::reason::Reason;
 
 /// The merge patches that clean one Service.
 pub(super) struct Leftovers {
@@ -19,7 +23,9 @@ pub(super) struct Leftovers {
     pub(super) addresses: Vec<IpAddr>,
     /// Empty if `metadata` stays as it is.
     pub(super) metadata: Map<String, Value>,
-    /// The same for `status`.
+    /// Whether `spec.loadBalancerIP` goes. The next load balancer would take it for a request.
+    pub(super) removes_spec_address: bool,
+    /// Empty if `status` stays as it is.
     pub(super) status: Map<String, Value>,
 }
 
@@ -79,19 +85,53 @@ impl Leftovers {
         if is_own_finalizer && others.len() < service.finalizers.len() {
             metadata.insert("finalizers".to_owned(), json!(others));
         }
-        // The other annotations give the Service its address again after a new installation.
-        let annotations = object.pointer("/metadata/annotations").unwrap_or(&Value::Null);
-        if [VIP_HOST, PROBLEM, FENCE].iter().any(|name| annotations.get(name).is_some()) {
-            metadata.insert(
-                "annotations".to_owned(),
-                json!({VIP_HOST: null, PROBLEM: null, FENCE: null}),
-            );
+        let annotations = annotation_changes(object, service);
+        if !annotations.is_empty() {
+            metadata.insert("annotations".to_owned(), Value::Object(annotations));
         }
-        if metadata.is_empty() && status.is_empty() {
+        let removes_spec_address =
+            service.has_spec_of_provider() && service.load_balancer_ip.is_some();
+        if metadata.is_empty() && status.is_empty() && !removes_spec_address {
             return None;
         }
-        Some(Self { key: service.key.clone(), addresses, metadata, status })
+        Some(Self { key: service.key.clone(), addresses, metadata, removes_spec_address, status })
     }
+}
+
+/// The annotations that stay give the Service its address again after a new installation.
+fn annotation_changes(object: &Value, service: &Service) -> Map<String, Value> {
+    let present = object.pointer("/metadata/annotations").unwrap_or(&Value::Null);
+    let mut changes = Map::new();
+    for name in [VIP_HOST, PROBLEM, FENCE] {
+        if present.get(name).is_some() {
+            changes.insert(name.to_owned(), Value::Null);
+        }
+    }
+    // A tool may have removed the annotation, so that only the spec has the address.
+    if present.get(LOADBALANCER_IPS).is_none() && service.has_spec_of_provider() {
+        changes.insert(LOADBALANCER_IPS.to_owned(), json!(service.load_balancer_ip));
+    }
+    if let Some(record) = &service.options.allocation_record
+        && !service.options.by_provider.annotation
+        && !service.ingress.is_empty()
+    {
+        let mark = served_mark(&service.uid);
+        if !record.contains(&mark)
+            && Some(record.len() + mark.len()) <= max_annotation_len(ALLOCATION)
+        {
+            changes.insert(ALLOCATION.to_owned(), json!(format!("{record}{mark}")));
+        }
+    }
+    // Without the statuses, the record decides between two Services with one address and port.
+    let reason = service.ready().and_then(Ready::problem).and_then(Problem::known_reason);
+    let requested = service.requested_addresses().unwrap_or_default();
+    let mut vips = requested.iter().filter_map(|address| address.vip());
+    if matches!(reason, Some(Reason::AddressTaken | Reason::StaticConflict))
+        && vips.all(|vip| service.has_in_allocation_record(vip))
+    {
+        changes.insert(ALLOCATION.to_owned(), Value::Null);
+    }
+    changes
 }
 
 /// Returns whether `lease` is of the cloud provider, or of kube-vip for Services.

@@ -1,6 +1,6 @@
 //! The only writes of a drill: a cordon, and its end.
 
-use crate::api::{Api, RequestError, all_objects};
+use cloud_provider::commands::api::{Api, RequestError, all_objects};
 use k8s_openapi::api::core::v1;
 use serde_json::{Value, json};
 use std::time::Duration;

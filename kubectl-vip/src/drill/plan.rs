@@ -97,7 +97,7 @@ impl Plan {
 fn moves(facts: &Facts, owner: &str, address: IpAddr) -> Result<Vec<Move>, String> {
     if facts.nodes.get(owner) == Some(&NodeHealth::EXCLUDED) {
         return Err(format!(
-            "{owner} is cordoned or excluded from load balancers already, so a cordon would move \
+            "{owner} is cordoned or excluded from load balancers already, so a cordon may move \
              nothing: use --watch"
         ));
     }
@@ -114,9 +114,14 @@ fn moves(facts: &Facts, owner: &str, address: IpAddr) -> Result<Vec<Move>, Strin
     for group in statuses
         .iter()
         .flat_map(|status| &status.groups)
-        .filter(|group| group.ours && !group.is_control_plane())
+        .filter(|group| group.ours && group.role.is_services())
     {
-        let Some(next) = group.next_after_cordon() else { continue };
+        let Some(next) = group.next.as_deref() else { continue };
+        // An address moves only to a node that can serve it better, so not to a cordoned or excluded one.
+        let healthy = group.role.health_word(NodeHealth::HEALTHY);
+        if group.next_health.as_ref().is_some_and(|health| health != healthy) {
+            continue;
+        }
         moves.extend(group.addresses.iter().map(|entry| Move {
             address: entry.address,
             services: entry.services.clone(),

@@ -1,12 +1,11 @@
 //! What an announcer answers at `/readyz`, `/status` and `/bgp`.
-//!
-//! Any version may answer. So every field is optional, and of two names for one field the older is
-//! read, which all versions write.
 
 use ipnet::IpNet;
 use serde::Deserialize;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
+use types::node_status::candidates::CandidatesStatus;
+use types::node_status::{AddressStatus, RoutedAddressStatus, ServiceStatus, VipGroupStatus};
 use types::node_summary::NodeSummary;
 
 /// The answers of one pod; `None` where it was not asked, or did not answer.
@@ -26,22 +25,23 @@ pub(crate) struct Answers {
 #[derive(Debug, Default, Deserialize)]
 #[serde(from = "StatusJson")]
 pub(crate) struct NodeStatus {
-    pub(crate) groups: Vec<Group>,
+    pub(crate) groups: Vec<VipGroupStatus>,
     /// By `namespace/name`.
     pub(crate) services: HashMap<String, ServiceStatus>,
-    pub(crate) routed: HashMap<IpAddr, RoutedAddress>,
-    candidates: Vec<Candidates>,
-    /// Positions in `groups` and in [`Group::addresses`].
+    pub(crate) routed: HashMap<IpAddr, RoutedAddressStatus>,
+    candidates: Vec<CandidatesStatus>,
+    /// Positions in `groups` and in [`VipGroupStatus::addresses`].
     positions: HashMap<IpAddr, (usize, usize)>,
 }
 
+/// The parts of [`types::node_status::Status`] in use. The rest is skipped, because it may be large.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct StatusJson {
-    claims: Vec<Group>,
+    claims: Vec<VipGroupStatus>,
     services: Vec<ServiceStatus>,
-    routed: Vec<RoutedAddress>,
-    candidates: Vec<Candidates>,
+    routed: Vec<RoutedAddressStatus>,
+    candidates: Vec<CandidatesStatus>,
 }
 
 impl From<StatusJson> for NodeStatus {
@@ -66,96 +66,18 @@ impl From<StatusJson> for NodeStatus {
 }
 
 impl NodeStatus {
-    pub(crate) fn group_of(&self, address: IpAddr) -> Option<(&Group, &GroupAddress)> {
+    pub(crate) fn group_of(&self, address: IpAddr) -> Option<(&VipGroupStatus, &AddressStatus)> {
         let (index, position) = self.positions.get(&address)?;
         let group = self.groups.get(*index)?;
         Some((group, group.addresses.get(*position)?))
     }
 
     /// Returns `None` if every node is a candidate.
-    pub(crate) fn candidates_of(&self, address: IpAddr) -> Option<&Candidates> {
+    pub(crate) fn candidates_of(&self, address: IpAddr) -> Option<&CandidatesStatus> {
         self.candidates.iter().find(|candidates| {
             candidates.nodes.is_some() && candidates.addresses.contains(&address)
         })
     }
-}
-
-/// Addresses that move together.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(crate) struct Group {
-    #[serde(rename = "link")]
-    pub(crate) interface: String,
-    role: String,
-    pub(crate) routed: bool,
-    pub(crate) addresses: Vec<GroupAddress>,
-    pub(crate) owner: Option<String>,
-    /// The owner is the node that has answered.
-    pub(crate) ours: bool,
-    pub(crate) owner_silent: bool,
-    pub(crate) next: Option<String>,
-    #[serde(rename = "nextStanding")]
-    next_health: Option<String>,
-}
-
-impl Group {
-    pub(crate) fn is_control_plane(&self) -> bool {
-        self.role == "controlPlane"
-    }
-
-    /// Returns the node that takes over if the owner is cordoned. An address moves only to a node
-    /// that can serve it better, so not to another that is cordoned or excluded.
-    pub(crate) fn next_after_cordon(&self) -> Option<&str> {
-        self.next
-            .as_deref()
-            .filter(|_| self.next_health.as_deref().is_none_or(|health| health == "fit"))
-    }
-}
-
-#[derive(Debug, Deserialize)]
-pub(crate) struct GroupAddress {
-    pub(crate) address: IpAddr,
-    #[serde(default)]
-    pub(crate) services: Vec<String>,
-    /// It is configured on the node that has answered.
-    #[serde(default)]
-    pub(crate) here: bool,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(crate) struct ServiceStatus {
-    service: String,
-    pub(crate) announced: bool,
-    pub(crate) cause: String,
-    pub(crate) why: String,
-}
-
-/// An address that several nodes announce at once.
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct RoutedAddress {
-    address: IpAddr,
-    /// The first few.
-    #[serde(default)]
-    pub(crate) nodes: Vec<RoutedNode>,
-    #[serde(default)]
-    pub(crate) node_count: usize,
-}
-
-#[derive(Debug, Deserialize)]
-pub(crate) struct RoutedNode {
-    pub(crate) node: String,
-}
-
-/// The nodes that may announce some addresses.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(crate) struct Candidates {
-    addresses: HashSet<IpAddr>,
-    pub(crate) nodes: Option<Vec<String>>,
-    /// The other nodes, by what they lack.
-    pub(crate) lacking: BTreeMap<String, Vec<String>>,
 }
 
 /// `/bgp`.

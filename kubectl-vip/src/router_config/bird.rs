@@ -2,15 +2,17 @@
 
 use crate::router_config::side::{Neighbor, PASSWORD_PLACEHOLDER, RouterSide};
 use types::address::Family;
-use types::pools::{PeerAddress, PeerRole};
+use types::bgp::peer_options::{BGP_PORT, PeerDistance};
+use types::pools::PeerAddress;
 
 pub(super) fn lines(side: &RouterSide<'_>) -> Vec<String> {
     let mut lines = vec![
         format!("# {}", side.title()),
-        "# Leave out the protocols device, kernel and bfd where you have them already.".to_owned(),
+"# Append this to bird.conf, and delete the protocols device and kernel that were there before.".to_owned(),
+"# To keep yours, delete those below instead, and add \"merge paths on;\" to each protocol kernel: ECMP needs it.".to_owned(),
         "protocol device {}".to_owned(),
     ];
-    // It looks up the next hops of distant nodes in its own table.
+    // BIRD looks up the next hops of distant nodes in its own table.
     let learn = if side.is_multihop() { " learn;" } else { "" };
     if side.is_multihop() {
         lines.push("protocol direct { ipv4; ipv6; }".to_owned());
@@ -21,7 +23,7 @@ pub(super) fn lines(side: &RouterSide<'_>) -> Vec<String> {
             channel(*family)
         ));
     }
-    if let Some(bfd) = side.peer.bfd {
+    if let Some(bfd) = side.peer.options.bfd {
         let timers = format!(
             "{{ min rx interval {} ms; min tx interval {} ms; multiplier {}; }};",
             bfd.transmit.as_millis(),
@@ -74,30 +76,31 @@ fn template_options(side: &RouterSide<'_>) -> Vec<String> {
         PeerAddress::Ip(ip) if side.is_multihop() => format!(" {ip}"),
         _ => String::new(),
     };
-    let port = peer.port.map(|port| format!(" port {port}")).unwrap_or_default();
+    let port = match peer.options.port {
+        BGP_PORT => String::new(),
+        port => format!(" port {port}"),
+    };
     // After an error BIRD would refuse a node for one to five minutes.
     let mut options = vec![
         format!("local{address}{port} as {}", side.router_as()),
         "error wait time 1, 10".to_owned(),
     ];
-    match peer.ttl_security {
-        Some(hops @ 2..) => options.push(format!("multihop {hops}")),
-        _ if peer.multihop => options.push("multihop".to_owned()),
+    match peer.options.distance {
+        PeerDistance::TtlSecurity(hops @ 2..) => options.push(format!("multihop {hops}")),
+        PeerDistance::Multihop(_) => options.push("multihop".to_owned()),
         _ => options.push("direct".to_owned()),
     }
-    if peer.ttl_security.is_some() {
+    if matches!(peer.options.distance, PeerDistance::TtlSecurity(_)) {
         options.push("ttl security on".to_owned());
     }
     if peer.password_file.is_some() {
         options.push(format!("password \"{PASSWORD_PLACEHOLDER}\""));
     }
-    if peer.bfd.is_some() {
+    if peer.options.bfd.is_some() {
         options.push("bfd on".to_owned());
     }
-    match peer.role {
-        Some(PeerRole::Customer) => options.push("local role provider".to_owned()),
-        Some(PeerRole::RouteServerClient) => options.push("local role rs_server".to_owned()),
-        None => {}
+    if let Some(role) = peer.options.role {
+        options.push(format!("local role {}", role.counterpart()).replace('-', "_"));
     }
     for family in side.prefixes.keys() {
         let channel = channel(*family);

@@ -2,7 +2,7 @@
 
 use crate::router_config::side::{Neighbor, PASSWORD_PLACEHOLDER, RouterSide, plain_name};
 use types::address::Family;
-use types::pools::PeerRole;
+use types::bgp::peer_options::{BGP_PORT, PeerDistance};
 
 /// FRR refuses more paths than it was built for, which is 16 by default.
 const MAX_PATHS: u8 = 16;
@@ -10,10 +10,11 @@ const MAX_PATHS: u8 = 16;
 pub(super) fn lines(side: &RouterSide<'_>) -> Vec<String> {
     let group = group_name(side);
     let mut lines = vec![format!("! {}", side.title())];
-    if let Some(port) = side.peer.port {
+    let port = side.peer.options.port;
+    if port != BGP_PORT {
         lines.push(format!("! bgpd has to listen on port {port} (--bgp_port)."));
     }
-    if let Some(bfd) = side.peer.bfd {
+    if let Some(bfd) = side.peer.options.bfd {
         lines.extend([
             "! /etc/frr/daemons needs bfdd=yes.".to_owned(),
             "bfd".to_owned(),
@@ -46,7 +47,8 @@ pub(super) fn lines(side: &RouterSide<'_>) -> Vec<String> {
         ]);
     }
     if !side.prefixes.contains_key(&Family::V4) {
-        // FRR activates it by default, and it would have no filter.
+        // FRR activates IPv4 for every neighbor by default, and without IPv4 prefixes that family would have
+        // no filter.
         lines.push(" address-family ipv4 unicast".to_owned());
         lines.push(format!("  no neighbor {group} activate"));
         lines.push(" exit-address-family".to_owned());
@@ -68,20 +70,18 @@ fn group_options(side: &RouterSide<'_>) -> Vec<String> {
     if peer.password_file.is_some() {
         options.push(format!("password {PASSWORD_PLACEHOLDER}"));
     }
-    if peer.bfd.is_some() {
+    if peer.options.bfd.is_some() {
         options.push("bfd".to_owned());
         options.push(format!("bfd profile {group}"));
     }
-    if peer.multihop && !side.is_internal() {
+    if matches!(peer.options.distance, PeerDistance::Multihop(_)) && !side.is_internal() {
         options.push("ebgp-multihop".to_owned());
     }
-    if let Some(hops) = peer.ttl_security {
+    if let PeerDistance::TtlSecurity(hops) = peer.options.distance {
         options.push(format!("ttl-security hops {hops}"));
     }
-    match peer.role {
-        Some(PeerRole::Customer) => options.push("local-role provider".to_owned()),
-        Some(PeerRole::RouteServerClient) => options.push("local-role rs-server".to_owned()),
-        None => {}
+    if let Some(role) = peer.options.role {
+        options.push(format!("local-role {}", role.counterpart()));
     }
     if side.has_ipv6_session() {
         options.push("capability extended-nexthop".to_owned());

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use types::address::Family;
 use types::bgp::AsNumber;
+use types::bgp::peer_options::PeerDistance;
 use types::kubernetes::{Node, Service};
 use types::pools::{
     AnnounceMode, NamedPeer, PEER_PREFIX, PeerAddress, PeerSource, Pools, Recipients,
@@ -87,15 +88,21 @@ impl<'a> RouterSide<'a> {
 
     /// An unnumbered peer need not have its AS in the ConfigMap.
     pub(super) fn router_as(&self) -> String {
-        self.peer.peer_as.map_or_else(|| AS_PLACEHOLDER.to_owned(), |number| number.to_string())
+        self.peer
+            .options
+            .peer_as
+            .map_or_else(|| AS_PLACEHOLDER.to_owned(), |number| number.to_string())
     }
 
     pub(super) fn is_multihop(&self) -> bool {
-        self.peer.multihop || self.peer.ttl_security > Some(1)
+        matches!(
+            self.peer.options.distance,
+            PeerDistance::Multihop(_) | PeerDistance::TtlSecurity(2..)
+        )
     }
 
     pub(super) fn is_internal(&self) -> bool {
-        self.peer.peer_as == Some(self.nodes_as)
+        self.peer.options.peer_as == Some(self.nodes_as)
     }
 
     /// Returns whether IPv4 routes may come with an IPv6 next hop (RFC 8950).
@@ -122,7 +129,7 @@ fn notes(peer: &NamedPeer) -> Vec<String> {
     if peer.password_file.is_some() {
         notes.push(format!("replace {PASSWORD_PLACEHOLDER} by the password in the Secret"));
     }
-    if peer.peer_as.is_none() {
+    if peer.options.peer_as.is_none() {
         notes.push(format!("replace {AS_PLACEHOLDER} by the AS of the router"));
     }
     if matches!(peer.address, PeerAddress::Interface(_)) {

@@ -1,9 +1,10 @@
 //! A cluster as JSON, which a test spoils in one place.
 
 use crate::facts::answers::Answers;
-use crate::facts::pods::{Pod, Workload};
 use crate::facts::service::{Endpoints, ServiceFacts};
 use crate::facts::{Facts, PoolFacts, Provider};
+use cloud_provider::commands::installation::Installation;
+use cloud_provider::commands::installation::pods::Pod;
 use ipam::report::snapshot::Snapshot;
 use ipam::state::event::Event;
 use serde_json::{Value, from_value, json};
@@ -71,7 +72,9 @@ impl Cluster {
             (ObjectKey::new("kube-system", format!("kube-vip-{node}")), answers)
         });
         Facts {
-            workloads: Some(Workload::all(pods, |node| self.lost_node == Some(node))),
+            workloads: Installation::of_objects(pods.collect(), Vec::new())
+                .workloads(|node| self.lost_node == Some(node))
+                .ok(),
             provider: Provider {
                 workload: Some("StatefulSet kube-system/kube-vip-cloud-provider".to_owned()),
                 all_classes: [None].into(),
@@ -133,6 +136,7 @@ pub(super) fn owning(node: &str) -> Value {
     json!({
         "claims": [{
             "link": "eth0", "owner": node, "ours": true, "next": "n2", "nextStanding": "fit",
+            "claim": "lease:kube-system/plndr-svcs-lock", "ownerSilent": false, "epoch": 1,
             "addresses": [{"address": ADDRESS, "services": ["default/web"], "here": true}],
         }],
         "services": [{"service": "default/web", "announced": true}],
