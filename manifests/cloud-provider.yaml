@@ -23,7 +23,7 @@ rules:
 - apiGroups: [""]   # their addresses are not given to Services
   resources: [nodes]
   verbs: [list, watch]
-- apiGroups: [discovery.k8s.io]   # "addresses: nodes" with policy Local: which nodes have a ready pod
+- apiGroups: [discovery.k8s.io]   # the API servers' own addresses; for "addresses: nodes", which nodes have a ready pod
   resources: [endpointslices]
   verbs: [list, watch]
 - apiGroups: [""]
@@ -87,30 +87,6 @@ subjects:
   name: kube-vip-cloud-controller
   namespace: kube-system
 ---
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: kube-vip-cloud-controller
-  namespace: default
-rules:
-- apiGroups: [discovery.k8s.io]   # the API servers' own addresses
-  resources: [endpointslices]
-  verbs: [list, watch]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: kube-vip-cloud-controller
-  namespace: default
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: kube-vip-cloud-controller
-subjects:
-- kind: ServiceAccount
-  name: kube-vip-cloud-controller
-  namespace: kube-system
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -122,7 +98,7 @@ metadata:
     app.kubernetes.io/name: kube-vip-cloud-provider
     app.kubernetes.io/component: cloud-provider
     app.kubernetes.io/part-of: kube-vip
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   serviceName: kube-vip-cloud-provider
   replicas: 2   # a pod of a StatefulSet is not replaced while its node is lost
@@ -139,7 +115,7 @@ spec:
         app.kubernetes.io/name: kube-vip-cloud-provider
         app.kubernetes.io/component: cloud-provider
         app.kubernetes.io/part-of: kube-vip
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/version: "0.7.0"
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "10258"
@@ -175,7 +151,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: kube-vip-cloud-provider
-        image: localhost/kube-vip-cloud-provider:v0.6.0
+        image: localhost/kube-vip-cloud-provider:v0.7.0
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         args:

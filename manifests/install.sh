@@ -8,6 +8,7 @@
 # People run this on a Mac, too: it needs no jq, and nothing newer than bash 3.2.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+. manifests/common.sh
 
 RANGE=${RANGE:-} NODES=${NODES:-} BUILT=${BUILT:-} REGISTRY=${REGISTRY:-}
 VERSION=v$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
@@ -38,7 +39,7 @@ name_cluster() {
   context=$(kubectl config current-context) || die "there is no current kubeconfig; set KUBECONFIG"
   server=$(kubectl config view --minify --output 'jsonpath={.clusters[0].cluster.server}')
   echo "Cluster: $context at $server"
-  kubectl get nodes --request-timeout=20s || die "cannot list the nodes of this cluster"
+  if ! ignore_kuberc || ! kubectl get nodes --request-timeout=20s; then die "cannot list the nodes of this cluster"; fi
 }
 
 # node_fields PATH...: a line for each node that would get a pod, with its name and these fields. "|" parts them, because any may be empty.
@@ -140,7 +141,7 @@ find_runtime() {
       kind://docker/* | kind://podman/*) SSH=${SSH:-$(cut -d / -f 3 <<<"$provider") exec -i} NODES=${NODES:-$UP} ;;
     esac
   done <<<"$(ready_fields .status.nodeInfo.{containerRuntimeVersion,kubeletVersion,osImage} .spec.providerID '.metadata.labels.microk8s\.io/cluster')"
-  export SSH=${SSH:-ssh -o ConnectTimeout=10}
+  share_ssh_connections
 }
 
 # A second installation beside another would answer for the same addresses. The original's DaemonSet has the name of ours, but not its label.
@@ -447,8 +448,8 @@ roll_out() {
 await_pods() {
   local workload seconds
   step "Waiting for the pods"
-  # One node after the other is upgraded.
-  seconds=$((120 + 30 * $(kubectl get nodes --output name | wc -l)))
+  # One node after the other is upgraded. A router that refuses the hold time holds each up for a minute.
+  seconds=$((120 + 90 * $(kubectl get nodes --output name | wc -l)))
   for workload in "${WORKLOADS[@]}"; do
     roll_out "$workload" "$seconds" && continue
     in_system get pods --output wide | sed -n '1p; /^kube-vip/p'
@@ -479,6 +480,8 @@ offer_plugin() {
   fi
 }
 
+WORK=$(mktemp -d)
+trap 'close_ssh_connections; chmod -R u+w "$WORK" && rm -rf "$WORK"' EXIT
 name_cluster
 read_nodes
 name_nodes_that_are_down
@@ -496,8 +499,6 @@ check_arguments
 describe_upgrade
 PREFIX=$(tr '[:upper:]' '[:lower:]' <<<"${REGISTRY:-localhost}")
 PREFIX=${PREFIX%/}
-WORK=$(mktemp -d)
-trap 'chmod -R u+w "$WORK" && rm -rf "$WORK"' EXIT
 if [[ -z $BUILT ]]; then
   build_images
   # In the minutes of a build, a node may have gone or come back.

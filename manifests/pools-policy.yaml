@@ -139,8 +139,8 @@ spec:
       'vlan', 'gateway', 'peers', 'communities', 'local-preference', 'aggregation', 'aggregation-v6', 'ports', 'kube-proxy-mode']
   - name: peerFields
     expression: >-
-      ['address', 'interface', 'as', 'local-as', 'nodes', 'source', 'router-id', 'port', 'hold-time', 'keepalive',
-      'password-file', 'multihop', 'ttl-security', 'next-hop', 'graceful-notification', 'role', 'communities',
+      ['address', 'interface', 'local-as', 'nodes', 'source', 'router-id', 'hold-time', 'keepalive', 'password-file', 'next-hop',
+      'as', 'port', 'multihop', 'ttl-security', 'graceful-notification', 'role', 'communities',
       'local-preference', 'med', 'prepend', 'bfd', 'bfd-receive-interval', 'bfd-transmit-interval', 'bfd-detect-multiplier']
   - name: knownNames
     expression: >-

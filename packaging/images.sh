@@ -56,9 +56,8 @@ image() {
 [[ -r $AUTHORITIES ]] || die "no certificates in $AUTHORITIES (Debian package ca-certificates, or set CA_BUNDLE)"
 mkdir -p "$IMAGES"
 WORK=$(mktemp -d)
-[[ -e /var/lib/containers ]] || NOTES=/var/lib/containers # where root's buildah notes what it has copied, told or not
 # The folders of layers are read-only, which stops any user but root.
-trap 'chmod -R u+w "$WORK" && rm -rf "$WORK" ${NOTES:+"$NOTES"}' EXIT
+trap 'chmod -R u+w "$WORK" && rm -rf "$WORK"' EXIT
 install -D -m 644 "$AUTHORITIES" "$WORK/context/ca-certificates.crt"
 "$REPOSITORY/packaging/notices.sh" >"$WORK/context/NOTICES.txt"
 echo '{"default": [{"type": "insecureAcceptAnything"}]}' >"$WORK/policy.json" # images that were made a moment ago

@@ -33,7 +33,8 @@ HEAD
   {
     "$kube_vip" manifest rbac "${flags[@]}"
     echo ---
-    "$kube_vip" manifest daemonset "${flags[@]}"
+    # Here the roles come with the DaemonSet, so it can have an account that outlasts a removal of the one for Services.
+    "$kube_vip" manifest daemonset "${flags[@]}" | sed 's/serviceAccountName: kube-vip$/&-cp/'
   } | sed 's/"vip-address"/"$vipAddress"/; s/"vip-interface"/"$vipInterface"/; s/value: "6443"$/&$checks/'
   echo YAML
 } >manifests/k3s.sh

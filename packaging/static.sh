@@ -17,6 +17,9 @@ case $PROFILE in
   # The same features for all programs: dependencies are compiled once, whichever programs are built first.
   *) PACKAGES=(--workspace) ;;
 esac
+# Cargo would keep its build scripts in target/dist, which `make release` empties and `make release-page` uploads.
+# Platforms must not share them either: the COMPILER_PATH of armv7 outdates one, and with it nearly all of arm64.
+[[ $PROFILE != dist ]] || export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-target}/lto/$TARGET
 # What `kube-vip manifest` names. To cargo an empty variable is another build than none.
 [[ -n ${KUBE_VIP_IMAGE:-} ]] || unset KUBE_VIP_IMAGE
 [[ -z ${REGISTRY:-} ]] || export KUBE_VIP_IMAGE=$IMAGE_REGISTRY/kube-vip:v$VERSION

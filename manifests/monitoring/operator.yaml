@@ -2,7 +2,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: kube-vip
+  name: kube-vip-pods
   namespace: kube-system
 spec:
   selector:
@@ -14,6 +14,13 @@ spec:
     - sourceLabels: [__meta_kubernetes_pod_annotation_prometheus_io_scrape]
       regex: "true"
       action: keep
+    # A chart with its own PodMonitor declares this port. Scraping twice would double the counts.
+    - sourceLabels: [__meta_kubernetes_pod_container_port_name]
+      regex: monitoring
+      action: drop
+    # The job of the PodMonitor kube-vip, which this file had up to 0.6.0. The series stay the same, also where that one is left.
+    - replacement: kube-system/kube-vip
+      targetLabel: job
     - sourceLabels: [__meta_kubernetes_pod_ip, __meta_kubernetes_pod_annotation_prometheus_io_port]
       regex: ([0-9.]+);([0-9]+)
       replacement: $1:$2
@@ -101,6 +108,16 @@ spec:
         description: >-
           Each move ends the open connections. The Events of the Service name the reason of each move. Mostly nodes lose hellos
           (kube_vip_hellos_missed_total grows) or lack processor time (kube_vip_segment_late_wakeups_total grows).
+    - alert: KubeVipPacketLoss
+      expr: (kube_vip_packet_loss == 1) * on (job, instance) group_left (node) kube_vip_build_info
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: Many frames from {{ $labels.from_node }} to {{ $labels.node }} are lost
+        description: >-
+          No address moves for that. Look for a bad cable or a full link between them. If clients reach a node through it, move its
+          Services with "kubectl cordon". A node that all these alerts name is likely the one.
     - alert: KubeVipFenceMissing
       expr: (kube_vip_fence_installed == 0) * on (job, instance) group_left (node) kube_vip_build_info
       for: 5m

@@ -71,6 +71,16 @@ groups:
       description: >-
         Each move ends the open connections. The Events of the Service name the reason of each move. Mostly nodes lose hellos
         (kube_vip_hellos_missed_total grows) or lack processor time (kube_vip_segment_late_wakeups_total grows).
+  - alert: KubeVipPacketLoss
+    expr: (kube_vip_packet_loss == 1) * on (job, instance) group_left (node) kube_vip_build_info
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      summary: Many frames from {{ $labels.from_node }} to {{ $labels.node }} are lost
+      description: >-
+        No address moves for that. Look for a bad cable or a full link between them. If clients reach a node through it, move its
+        Services with "kubectl cordon". A node that all these alerts name is likely the one.
   - alert: KubeVipFenceMissing
     expr: (kube_vip_fence_installed == 0) * on (job, instance) group_left (node) kube_vip_build_info
     for: 5m

@@ -7,7 +7,7 @@ image:
   repository: localhost/kube-vip-cloud-provider
   pullPolicy: IfNotPresent
   # Default: v and the version of the chart.
-  # tag: v0.6.0
+  # tag: v0.7.0
 
 imagePullSecrets: []
 
@@ -42,6 +42,29 @@ extraArgs: {}
 
 # Annotations of the Deployment.
 annotations: {}
+
+# Labels of all objects.
+# commonLabels: {}
+
+# Labels and annotations of the pods.
+# podLabels: {}
+# podAnnotations: {}
+
+# Each field replaces that of the defaults: user and group 65532, default seccomp profile; read-only root file system, no capabilities.
+# podSecurityContext: {}
+# securityContext: {}
+
+# A PodMonitor for the Prometheus Operator.
+# podMonitor:
+#   enabled: false
+#   labels: {}
+#   annotations: {}
+
+# The alerts of this program, for the Prometheus Operator.
+# prometheusRule:
+#   enabled: false
+#   labels: {}
+#   annotations: {}
 
 resources:
   requests:

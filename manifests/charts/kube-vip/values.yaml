@@ -4,7 +4,7 @@ image:
   repository: localhost/kube-vip
   pullPolicy: IfNotPresent
   # Default: v and the version of the chart.
-  # tag: v0.6.0
+  # tag: v0.7.0
 
 # Address of the control plane, used with env.cp_enable: "true".
 config:
@@ -37,7 +37,11 @@ envValueFrom: {}
 #   - secretRef: {name: kube-vip-bgp}
 envFrom: []
 
-# Labels of the pods.
+# Labels of all objects.
+# commonLabels: {}
+
+# Labels of the pods, under either name.
+# podLabels: {}
 extraLabels: {}
 
 # Annotations of the DaemonSet.
@@ -64,12 +68,13 @@ podSecurityContext: {}
 
 # What is not set here is restricted further: read-only root file system, no privilege escalation, default seccomp profile.
 # NET_BIND_SERVICE is added for bgp_listen, and for a load balancer on a port below 1024.
-# IPC_LOCK, which keeps the program in memory, is added unless `drop` names it.
+# IPC_LOCK keeps the program in memory, and is optional.
 securityContext:
   capabilities:
     add:
       - NET_ADMIN
       - NET_RAW
+      - IPC_LOCK
     drop:
       - ALL
 
@@ -102,6 +107,18 @@ podMonitor:
   enabled: false
   labels: {}
   annotations: {}
+
+# The alerts of this program, for the Prometheus Operator.
+# prometheusRule:
+#   enabled: false
+#   labels: {}
+#   annotations: {}
+
+# A ConfigMap with the dashboard for both programs, and the label grafana_dashboard: "1".
+# dashboard:
+#   enabled: false
+#   labels: {}
+#   annotations: {}
 
 # With system-node-critical, pods are not evicted where memory is short.
 priorityClassName: ""

@@ -13,13 +13,25 @@ app.kubernetes.io/name: {{ include "kube-vip-cloud-provider.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
+{{/* Ours win over commonLabels, because selectors and "kubectl vip" depend on them. */}}
 {{- define "kube-vip-cloud-provider.labels" -}}
+{{- include "kube-vip-cloud-provider.override" (list (.Values.commonLabels | default dict) (include "kube-vip-cloud-provider.ownLabels" . | fromYaml)) -}}
+{{- end -}}
+
+{{- define "kube-vip-cloud-provider.ownLabels" -}}
 {{ include "kube-vip-cloud-provider.selector" . }}
 app.kubernetes.io/component: cloud-provider
 app.kubernetes.io/part-of: kube-vip
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimSuffix "-" }}
+{{- end -}}
+
+{{/* Two maps as one: (list DEFAULTS VALUES). What is in the second wins, also where it is false or empty. */}}
+{{- define "kube-vip-cloud-provider.override" -}}
+{{- $all := deepCopy (first .) -}}
+{{- range $name, $value := last . }}{{ $_ := set $all $name $value }}{{ end -}}
+{{- toYaml $all -}}
 {{- end -}}
 
 {{/* A value as text. Numbers of YAML are floats, which are printed with an exponent from seven digits on. */}}

@@ -1,5 +1,7 @@
 {{- $settings := include "kube-vip-cloud-provider.settings" . | fromJson }}
 {{- $port := get $settings.flags "secure-port" | default "10258" }}
+{{- /* manifests/monitoring/operator.yaml leaves a port named monitoring to the PodMonitor of the chart. */}}
+{{- $portName := (.Values.podMonitor | default dict).enabled | default false | ternary "monitoring" "metrics" }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -19,12 +21,13 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "kube-vip-cloud-provider.labels" . | nindent 8 }}
+        {{- include "kube-vip-cloud-provider.override" (list (include "kube-vip-cloud-provider.labels" . | fromYaml) .Values.podLabels) | nindent 8 }}
+      {{- $scrape := dict }}
       {{- if and (ne $port "0") (not (hasKey $settings.flags "bind-address")) }}
-      annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: {{ quote $port }}
+      {{- $scrape = dict "prometheus.io/scrape" "true" "prometheus.io/port" $port }}
       {{- end }}
+      annotations:
+        {{- include "kube-vip-cloud-provider.override" (list $scrape .Values.podAnnotations) | nindent 8 }}
     spec:
       serviceAccountName: {{ include "kube-vip-cloud-provider.name" . }}
       terminationGracePeriodSeconds: 10
@@ -52,13 +55,9 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        {{- if .Values.equinixMetal }}
-        fsGroup: 65532
-        {{- end }}
-        seccompProfile: {type: RuntimeDefault}
+        {{- $ofPod := dict "runAsNonRoot" true "runAsUser" 65532 "runAsGroup" 65532 "seccompProfile" (dict "type" "RuntimeDefault") }}
+        {{- if .Values.equinixMetal }}{{ $_ := set $ofPod "fsGroup" 65532 }}{{ end }}
+        {{- include "kube-vip-cloud-provider.override" (list $ofPod .Values.podSecurityContext) | nindent 8 }}
       containers:
       - name: {{ include "kube-vip-cloud-provider.name" . }}
         image: {{ include "kube-vip-cloud-provider.image" . | quote }}
@@ -75,24 +74,22 @@ spec:
         {{- /* Probes come from outside of the pod. */}}
         {{- if and (ne $port "0") (not (hasKey $settings.flags "bind-address")) }}
         ports:
-        - {name: metrics, containerPort: {{ $port }}}
+        - {name: {{ $portName }}, containerPort: {{ $port }}}
         livenessProbe:
-          httpGet: {path: /livez, port: metrics}
+          httpGet: {path: /livez, port: {{ $portName }}}
           initialDelaySeconds: 5
           periodSeconds: 10
           timeoutSeconds: 3
         readinessProbe:
-          httpGet: {path: /readyz, port: metrics}
+          httpGet: {path: /readyz, port: {{ $portName }}}
           periodSeconds: 5
           timeoutSeconds: 3
         {{- end }}
         resources:
           {{- toYaml .Values.resources | nindent 10 }}
         securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
+          {{- $ofContainer := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+          {{- include "kube-vip-cloud-provider.override" (list $ofContainer .Values.securityContext) | nindent 10 }}
         {{- with .Values.equinixMetal }}
         volumeMounts:
         - {name: cloud-sa, mountPath: /etc/cloud-sa, readOnly: true}

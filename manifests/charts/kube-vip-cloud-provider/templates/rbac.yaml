@@ -37,7 +37,7 @@ rules:
 - apiGroups: [""]   # their addresses are not given to Services
   resources: [nodes]
   verbs: [list, watch]
-- apiGroups: [discovery.k8s.io]   # "addresses: nodes" with policy Local: which nodes have a ready pod
+- apiGroups: [discovery.k8s.io]   # the API servers' own addresses; for "addresses: nodes", which nodes have a ready pod
   resources: [endpointslices]
   verbs: [list, watch]
 - apiGroups: [""]
@@ -64,12 +64,14 @@ subjects:
 - kind: ServiceAccount
   name: {{ $name }}
   namespace: {{ $namespace }}
-{{- range concat (list $poolsNamespace $leaseNamespace "kube-system" "default") (keys $controlPlaneLeases | sortAlpha) | uniq }}
+{{- range concat (list $poolsNamespace $leaseNamespace "kube-system") (keys $controlPlaneLeases | sortAlpha) | uniq }}
+{{- /* A kustomization with a namespace refuses two objects of one name. */}}
+{{- $role := eq . $leaseNamespace | ternary $name (printf "%s-%s" $name .) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ $name }}
+  name: {{ $role }}
   namespace: {{ . }}
   labels:
     {{- include "kube-vip-cloud-provider.labels" $ | nindent 4 }}
@@ -105,23 +107,18 @@ rules:
   resourceNames: [plndr-svcs-lock]
   verbs: [list]
 {{- end }}
-{{- if eq . "default" }}
-- apiGroups: [discovery.k8s.io]   # the API servers' own addresses
-  resources: [endpointslices]
-  verbs: [list, watch]
-{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ $name }}
+  name: {{ $role }}
   namespace: {{ . }}
   labels:
     {{- include "kube-vip-cloud-provider.labels" $ | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
-  name: {{ $name }}
+  name: {{ $role }}
 subjects:
 - kind: ServiceAccount
   name: {{ $name }}

@@ -13,7 +13,12 @@ app.kubernetes.io/name: {{ include "kube-vip.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
+{{/* Ours win over commonLabels, because selectors and "kubectl vip" depend on them. */}}
 {{- define "kube-vip.labels" -}}
+{{- include "kube-vip.override" (list (.Values.commonLabels | default dict) (include "kube-vip.ownLabels" . | fromYaml)) -}}
+{{- end -}}
+
+{{- define "kube-vip.ownLabels" -}}
 {{ include "kube-vip.selector" . }}
 app.kubernetes.io/component: announcer
 app.kubernetes.io/part-of: kube-vip

@@ -30,7 +30,8 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "kube-vip.override" (list (include "kube-vip.labels" . | fromYaml) .Values.extraLabels) | nindent 8 }}
+        {{- $labels := include "kube-vip.override" (list (include "kube-vip.labels" . | fromYaml) .Values.extraLabels) | fromYaml }}
+        {{- include "kube-vip.override" (list $labels .Values.podLabels) | nindent 8 }}
       annotations:
         {{- include "kube-vip.override" (list (include "kube-vip.scrapeAnnotations" . | fromYaml) .Values.podAnnotations) | nindent 8 }}
     spec:

@@ -65,11 +65,13 @@ subjects:
   name: {{ $name }}
   namespace: {{ $namespace }}
 {{- range $features.leaseNamespaces }}
+{{- /* A kustomization with a namespace refuses two objects of one name. */}}
+{{- $role := eq . (first $features.leaseNamespaces) | ternary $name (printf "%s-%s" $name .) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ $name }}
+  name: {{ $role }}
   namespace: {{ quote . }}
   labels:
     {{- include "kube-vip.labels" $ | nindent 4 }}
@@ -81,14 +83,14 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ $name }}
+  name: {{ $role }}
   namespace: {{ quote . }}
   labels:
     {{- include "kube-vip.labels" $ | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
-  name: {{ $name }}
+  name: {{ $role }}
 subjects:
 - kind: ServiceAccount
   name: {{ $name }}

@@ -1,0 +1,6 @@
+# kubectl apply -k examples/kustomize
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+namespace: default
+resources:
+- service.yaml
