@@ -24,7 +24,8 @@ case ${1:-} in
   0.2.0) COMMIT=3012ec5 ;;
   0.3.0) COMMIT=e6de102 ;;
   0.4.0) COMMIT=f6c5406 ;;
-  0.5.0 | last) COMMIT=d2c65eb ;;
+  0.5.0) COMMIT=d2c65eb ;;
+  0.6.0 | last) COMMIT=c7c8e1f ;;
   *)
     echo "released.sh: no version \"${1:-}\" was released" >&2
     exit 2

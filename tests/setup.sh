@@ -16,7 +16,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/setup/kernel.sh
 . tests/setup/lacking.sh
 
-KEYS=(root tools servers network-managers kubernetes old-kubernetes cluster helm prometheus release vm packaging debian-roots lint-tools)
+KEYS=(root tools servers network-managers ssh kubernetes old-kubernetes cluster helm prometheus release vm packaging debian-roots lint-tools)
 
 check() {
   local compilers all packages
@@ -62,7 +62,7 @@ fetch_extended() {
   fetch
   for name in helm prometheus promtool; do attempt "$name" tools/program.sh "$name"; done
   if tests/released.sh --available last; then attempt 'the last release' tests/released.sh last; fi
-  for name in network-managers packaging lint; do attempt "the packages for $name" unpack_set "$name"; done
+  for name in network-managers ssh packaging lint; do attempt "the packages for $name" unpack_set "$name"; done
   if [[ -z $(kernel_obstacle) ]]; then
     attempt qemu unpack_set vm
     attempt 'a kernel for qemu' unpack_kernel

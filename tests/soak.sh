@@ -25,9 +25,12 @@ PARTS=(
   'cuts           CUTS (100) pulled cables on the cluster, with each of two hello intervals'
   'control-plane  all tests with three control planes, also those that count moves'
   'kubeadm        a cluster that kubeadm makes through raft peers'
+  'year           every control plane of a kubeadm cluster is replaced, upgraded and gets new certificates, beside a client'
+  'systemd        a real systemd with networkd and DHCP: reboots of an owner, and the Debian package from installation to purge'
   'kine           the control-plane address on API servers with kine and MariaDB, as in k3s with MySQL'
-  'upgrade        nodes beside those of 0.2.0 to 0.4.0; a cluster is rolled from each of 0.1.0 to 0.4.0, and back'
+  'upgrade        nodes beside those of 0.2.0 to 0.5.0; a cluster is rolled from each of 0.1.0 to 0.5.0, and back'
   'original       the way back to the original kube-vip and its cloud provider, and forth again'
+  'gitops         Helm, kustomize, Argo CD, OpenTofu and the apply engine of Flux, with the files of examples/'
   'gateways       the Services of gateways, and Traefik with a real Gateway'
   'metallb        the migration guide, from the controller and the speakers of MetalLB'
   'e2e            the end-to-end specs of Kubernetes for load balancers, with IPv4 and with IPv6'
@@ -129,11 +132,11 @@ upgrade_from_older_releases() {
   local version
   "$BED" build
   build static
-  for version in 0.4.0 0.3.0 0.2.0 0.1.0; do
+  for version in 0.5.0 0.4.0 0.3.0 0.2.0 0.1.0; do
     tests/released.sh "$version" >/dev/null # the test cluster has no route to the outside
     UPGRADE_FROM=$version cluster_tests disruptive::upgrade
   done
-  run_tests netns --test-threads=1 0_4_0 0_3_0 0_2_0
+  run_tests netns --test-threads=1 0_5_0 0_4_0 0_3_0 0_2_0
 }
 
 # Plays each seed in a process of its own, with the build of the tests, and ends with one line for each.
@@ -186,6 +189,13 @@ run() {
       BED_CONTROL_PLANES=3 cluster_tests control_plane
       ;;
     kubeadm) BED_CONTROL_PLANES=3 BED_PEERS=1 cluster_tests kubeadm_guide ;;
+    year) BED_CONTROL_PLANES=3 BED_SERVICES=1 RUST_TEST_NOCAPTURE=1 cluster_tests year ;;
+    systemd)
+      "$BED" build
+      tests/platforms/systemd.sh fetch
+      build static
+      run_tests netns --nocapture --test-threads=1 platforms::systemd::
+      ;;
     kine)
       "$BED" build
       tools/program.sh kine >/dev/null
@@ -197,6 +207,12 @@ run() {
       tools/program.sh kube-vip >/dev/null # the test cluster has no route to the outside
       tools/program.sh kube-vip-cloud-provider >/dev/null
       cluster_tests disruptive::back_to_original
+      ;;
+    gitops)
+      "$BED" build
+      for tool in helm kustomize argocd redis-server tofu flux-apply; do tools/program.sh "$tool" >/dev/null; done
+      build static
+      run_tests netns --test-threads=1 gitops::
       ;;
     gateways)
       tools/program.sh traefik >/dev/null

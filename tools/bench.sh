@@ -4,7 +4,7 @@
 #
 #   RESULTS            the folder for PART.log and PART.json (target/bench)
 #   RUNS               repetitions in the parts balancer (20), cables (20), lost-node, lost-many and reboot (10), services (50),
-#                      connections (20), lost-metallb (5), lost-ingress and lost-reboot (3)
+#                      connections (20), lost-metallb (5), lost-ingress, lost-reboot and pauses (3)
 #   KUBE_VIP_BIN_DIR   a folder with both programs, to be measured in the place of a new release build
 #   KUBE_VIP_IMAGES    the same with both images; without it they are made of the programs
 #   BENCH_TOOLS        a folder with the programs of `make tools`, which are then not built
@@ -52,6 +52,7 @@ lost-memory     programs,kubernetes                   the same: memory with 10,0
 planned         cluster,servers                       planned moves
 connections     cluster,servers                       open connections during planned moves
 faults          cluster,servers                       killed processes and lost packets, beside keepalived
+pauses          cluster,servers                       open connections while the machine of the owner stands still, beside keepalived
 reboot          cluster,servers                       a reboot of the owner without a drain, beside keepalived
 cp-at-rest      cluster                               three control planes: memory and processor time
 cp-start        cluster,programs                      three control planes: from the start to the first answer
@@ -61,7 +62,7 @@ cp-rolling      cluster                               three control planes: roll
 
 declare -A PART_GROUPS=(
   [readme]='lost-node lost-metallb cables memory'
-  [segment]='cables planned connections faults reboot switches'
+  [segment]='cables planned connections faults pauses reboot switches'
   [control-plane]='cp-at-rest cp-start cp-cables cp-api-servers cp-rolling'
   [all]=$(awk 'NF { printf "%s ", $1 }' <<<"$PARTS")
 )

@@ -15,7 +15,7 @@ trap 'rm -rf "$WORK"' EXIT
 # A browser would download the files of the examples, so their page shows them, and its links lead there.
 examples_page() {
   local file
-  sed -E ':next; s/\]\(([a-z0-9-]+)[\/.]([a-z0-9.-]*(yaml|conf))\)/](#\1\2)/; s/(\]\(#[a-z0-9-]*)\./\1/; t next' examples/README.md
+  sed -E ':next; s/\]\(([a-z0-9-]+)[\/.]([a-z0-9.-]*(yaml|conf|tf))\)/](#\1\2)/; s/(\]\(#[a-z0-9-]*)\./\1/; t next' examples/README.md
   while read -r file; do
     # shellcheck disable=SC2016 # Markdown
     printf '\n## %s\n\n```%s\n%s\n```\n' "$file" "${file##*.}" "$(cat "examples/$file")"

@@ -75,6 +75,15 @@ CONF
 # with_current_lists COMMAND...: once more after an update if it fails, because an old list names files that are gone.
 with_current_lists() { "$@" || { update_own_apt && "$@"; }; }
 
+# debian_mirror: prints DEBIAN_MIRROR, or else the mirror of this machine's apt.
+debian_mirror() {
+  local mirror
+  # shellcheck disable=SC2016 # for apt
+  mirror=${DEBIAN_MIRROR:-$(own_apt apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sort -u | sed -n 1p)}
+  [[ -n $mirror ]] || die "apt knows no mirror of Debian; name one in DEBIAN_MIRROR"
+  echo "$mirror"
+}
+
 # is_offered PACKAGE
 is_offered() { own_apt apt-cache pkgnames "$1" | grep -xF "$1" >/dev/null; }
 

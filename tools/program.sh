@@ -56,6 +56,24 @@ kine_from_go() (
   CGO_ENABLED=0 go build -C source -buildvcs=false -trimpath '-gcflags=all=-N -l -dwarf=false' -ldflags '-s -w' -o "../$NAME"
 )
 
+# Flux has no command for its apply engine alone. Not optimised, because it has little to do.
+flux_apply_from_go() (
+  type -P go >/dev/null || die "$NAME needs Go"
+  say "compiling $NAME $RELEASE, once"
+  cp tests/flux/main.go "$NEW/"
+  cd "$NEW"
+  { go mod init "$NAME" && go get "github.com/fluxcd/pkg/ssa@v${RELEASE%-*}"; } >log 2>&1 || die "$(tail -n 30 log)"
+  CGO_ENABLED=0 go build -mod=mod -buildvcs=false -trimpath '-gcflags=all=-N -l -dwarf=false -d=gcstart=1000' -ldflags '-s -w' -o "$NAME"
+)
+
+# conda_environment PACKAGE...: for a program that needs the libraries or plugins of its packages. They are in the folder env beside it.
+conda_environment() {
+  local client
+  client=$(conda_client) || return 1
+  "$client" create --quiet --yes --prefix "${PROGRAM%/*}/env" --override-channels --channel conda-forge "$@" &&
+    ln -s "env/bin/$NAME" "$NEW/$NAME"
+}
+
 # A folder with the CRDs of the standard channel, instead of a program.
 gateway_api_from_go() (
   type -P go >/dev/null || die "$NAME needs Go"
@@ -93,6 +111,11 @@ fetch() {
       ;;
     coredns) from_conda "$NEW" "coredns=$RELEASE" coredns || RELEASE=1.12.1 from_go github.com/coredns/coredns ;;
     traefik) from_conda "$NEW" "traefik=$RELEASE" traefik ;;
+    argocd) from_conda "$NEW" "argocd-cli=$RELEASE" argocd ;;
+    kustomize) from_conda "$NEW" "kustomize=$RELEASE" kustomize ;;
+    redis-server) conda_environment "redis-server=$RELEASE" ;;
+    tofu) conda_environment "opentofu=$RELEASE" terraform-provider-kubernetes=3.1.0 ;;
+    flux-apply) flux_apply_from_go ;;
     flannel) flannel_from_go ;;
     cilium) cilium_from_go ;;
     kine) kine_from_go ;;
@@ -120,6 +143,11 @@ case $NAME in
   promtool) RELEASE=debian ;;
   coredns) RELEASE=1.8.4 ;;
   traefik) RELEASE=3.7.1 ;;
+  argocd) RELEASE=3.4.3 ;;
+  kustomize) RELEASE=5.7.1 ;; # for Argo CD; the other tests take the one in kubectl
+  redis-server) RELEASE=7.2 ;; # the cache of Argo CD
+  tofu) RELEASE=1.11.5 ;;
+  flux-apply) RELEASE=0.78.0-$(cksum <tests/flux/main.go | cut -d ' ' -f 1) ;;
   flannel) RELEASE=0.28.11 ;;
   cilium) RELEASE=1.20.5 ;;
   kine) RELEASE=0.17.6 ;;

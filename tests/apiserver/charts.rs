@@ -3,6 +3,8 @@
 //! flags, variables and rights of its chart.
 
 mod helm;
+mod kustomize;
+mod optional_values;
 mod rights;
 mod surroundings;
 

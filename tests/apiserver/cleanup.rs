@@ -10,6 +10,7 @@ use tests::cluster::SYSTEM;
 use tests::cluster::service::NewService;
 use tests::local::{binary, cloud_provider, program, root};
 use tests::process::{Ended, output, run};
+use tests::scratch::ScratchFolder;
 use tests::wait::LATER;
 use tokio::process::Command;
 use types::annotations::{CLEANUP_FINALIZER, LOADBALANCER_IPS};
@@ -98,6 +99,8 @@ async fn cleanup_waits_for_the_programs_and_removes_only_what_is_ours() -> Resul
         (&["example.com/dns".to_owned()][..], before.0.annotations())
     );
     assert_eq!(other.now().await?, before.1);
+    assert_eq!(after.spec.and_then(|spec| spec.load_balancer_ip), None);
+    ensure!(planned.contains("reserved at a cloud"), "{planned}");
     assert_eq!(moved_back.addresses().await?, kept);
     Ok(())
 }
@@ -106,21 +109,21 @@ async fn cleanup_waits_for_the_programs_and_removes_only_what_is_ours() -> Resul
 async fn uninstall_asks_on_a_terminal_and_leaves_the_control_plane_its_account() -> Result<()> {
     let bare = Bare::start().await?;
     let flags = "--controlplane --address 192.0.2.75";
-    // The second is as versions before 0.6.0 have printed it.
+    // The first is as 0.6.0 has printed it. Printed again, it needs the second.
     for account in ["kube-vip-cp", "kube-vip"] {
         let ended = shell(&bare, &format!("set -x
             kubectl apply -k manifests
             kube-vip manifest rbac {flags} | kubectl apply -f -
-            kube-vip manifest daemonset --taint {flags} | sed 's/AccountName: kube-vip-cp/AccountName: {account}/' | kubectl apply -f -
+            kube-vip manifest daemonset --taint {flags} | sed 's/AccountName: kube-vip/AccountName: {account}/' | kubectl apply -f -
             echo n | script -qc 'make uninstall' /dev/null | grep 'Uninstall kube-vip'
             kubectl -n kube-system get daemonset/kube-vip-ds
             echo y | script -qec 'make uninstall' /dev/null
             make uninstall </dev/null
             test $(kubectl -n kube-system get daemonsets,statefulsets -o name) = daemonset.apps/kube-vip-cp-ds
-            kubectl -n kube-system get serviceaccount/{account}
+            kubectl -n kube-system get serviceaccount/kube-vip serviceaccount/kube-vip-cp
             kubectl -n kube-system auth can-i update leases --as system:serviceaccount:kube-system:{account}")).await?;
         ensure!(ended.status.success(), "{}{}", ended.stdout, ended.stderr);
-        assert_eq!(ended.stdout.contains("its roles stay"), account == "kube-vip");
+        ensure!(ended.stdout.contains("its roles stay"), "{}", ended.stdout);
     }
     let with_name_of_original = format!("kubectl -n kube-system delete daemonset/kube-vip-cp-ds
         kube-vip manifest daemonset --taint {flags} | sed s/kube-vip-cp-ds/kube-vip-ds/ | kubectl apply -f -
@@ -128,6 +131,31 @@ async fn uninstall_asks_on_a_terminal_and_leaves_the_control_plane_its_account()
         kubectl -n kube-system get daemonset/kube-vip-ds");
     let ended = shell(&bare, &with_name_of_original).await?;
     ensure!(ended.status.success(), "{}{}", ended.stdout, ended.stderr);
+    Ok(())
+}
+
+#[tokio::test]
+async fn no_kuberc_makes_uninstall_skip_a_step() -> Result<()> {
+    let bare = Bare::start_own().await?;
+    for (option, default) in [("interactive", "true"), ("dry-run", "server")] {
+        let defaults =
+            json!([{"command": "delete", "options": [{"name": option, "default": default}]}]);
+        let kuberc = json!({"apiVersion": "kubectl.config.k8s.io/v1beta1", "kind": "Preference", "defaults": defaults});
+        let home = ScratchFolder::new()?;
+        std::fs::create_dir(home.join(".kube"))?;
+        std::fs::write(home.join(".kube/kuberc"), kuberc.to_string())?;
+        let line = format!(
+            "export HOME={}
+            kubectl apply -k manifests >&2
+            kubectl delete -n kube-system daemonset/kube-vip-ds </dev/null >&2
+            kubectl -n kube-system get daemonset/kube-vip-ds >&2
+            make uninstall </dev/null >&2
+            kubectl get -k manifests --ignore-not-found",
+            home.path().display()
+        );
+        let ended = shell(&bare, &line).await?;
+        ensure!(ended.status.success() && ended.stdout.is_empty(), "{option}: {ended:?}");
+    }
     Ok(())
 }
 

@@ -300,3 +300,36 @@ async fn check_reads_tenant_isolation_from_the_daemon_set() -> Result<()> {
     assert!(ended.status.success(), "{ended:?}");
     Ok(())
 }
+
+#[tokio::test]
+async fn check_counts_the_nodes_of_static_pods_alone_and_beside_a_daemon_set() -> Result<()> {
+    let bare = Bare::start().await?;
+    let nodes: Api<Node> = Api::all(bare.client.clone());
+    for name in ["control-plane", "worker", "without-pod"] {
+        nodes
+            .create(
+                &PostParams::default(),
+                &serde_json::from_value(json!({"metadata": {"name": name}}))?,
+            )
+            .await?;
+    }
+    let owner = json!({"apiVersion": "v1", "kind": "Node", "name": "control-plane", "uid": "1"});
+    let container =
+        json!({"name": "kube-vip", "image": "kube-vip", "args": ["manager", "--services"]});
+    let mirror = json!({
+        "metadata": {"name": "kube-vip-control-plane", "ownerReferences": [owner], "annotations": {"kubernetes.io/config.mirror": "1"}},
+        "spec": {"nodeName": "control-plane", "hostNetwork": true, "containers": [container]},
+    });
+    let pods: Api<Pod> = Api::namespaced(bare.client.clone(), SYSTEM);
+    pods.create(&PostParams::default(), &serde_json::from_value(mirror)?).await?;
+    bare.set_pools(&json!({"pool-lan": "{addresses: 198.51.100.8, announce: layer2}"})).await?;
+    let announcing = async || {
+        let answer: Value =
+            serde_json::from_str(&ask(bare.admin(), &["check", "-o=json"], &[]).await?.stdout)?;
+        anyhow::Ok(answer["pools"][0]["nodes"]["names"].clone())
+    };
+    assert_eq!(announcing().await?, json!(["control-plane"]));
+    install_announcer(&bare, &["worker"]).await?;
+    assert_eq!(announcing().await?, json!(["control-plane", "worker"]));
+    Ok(())
+}

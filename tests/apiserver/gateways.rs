@@ -54,6 +54,35 @@ async fn policy_refuses_ports_of_the_nodes_on_new_external_ips() -> Result<()> {
 }
 
 #[tokio::test]
+async fn policy_admits_port_22_in_each_way_that_its_refusal_names() -> Result<()> {
+    let bare = Bare::start().await?;
+    let shipped = std::fs::read_to_string(root().join("manifests/ports-policy.yaml"))?;
+    let edited = ScratchFile::with(&shipped.replacen("      []\n", "      ['192.0.2.9']\n", 1))?;
+    bare.apply(&root().join("tests/compatibility/0.6.0/ports-policy.yaml")).await?;
+    bare.apply(edited.path()).await?;
+    let ssh =
+        |addresses: &[&str]| json!({"spec": {"ports": [{"port": 22}], "externalIPs": addresses}});
+    wait::answer("the refusal by the new policy", LATER, || async {
+        let mut service =
+            json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "git"}});
+        tests::cluster::merge(&mut service, &ssh(&["192.0.2.1"]));
+        let said = apply(&bare, &service, "--dry-run=server").await?.stderr;
+        ensure!(said.contains("allowedExternalIPs"), "{said}");
+        Ok(())
+    })
+    .await?;
+    bare.create("default", NewService::called("allowed").with(&ssh(&["192.0.2.9"]))).await?;
+    let annotated =
+        NewService::called("annotated").annotated("kube-vip.io/loadbalancerIPs", "192.0.2.8");
+    bare.create("default", annotated.port(22)).await?;
+
+    let mixed = NewService::called("mixed").with(&ssh(&["192.0.2.9", "192.0.2.1"]));
+    let refusal = bare.create("default", mixed).await.map(drop);
+    ensure!(format!("{refusal:?}").contains("the nodes need port 22"), "{refusal:?}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn applied_copy_gets_another_address_and_status_names_who_lists_a_foreign_one() -> Result<()>
 {
     let bare = Bare::start().await?;

@@ -173,6 +173,8 @@ async fn pool_address_is_pinned_without_conflict_and_changed_with_force() -> Res
     };
     fixture.send(SERVER_SIDE, &["a", "b"].map(|name| manifest(name, None, &json!({})))).await?;
     let pinned = both("198.51.100.8", "198.51.100.9");
+    // The provider records the pin once.
+    fixture.send(SERVER_SIDE, &pinned).await?;
     fixture.check_stable(SERVER_SIDE, &pinned).await?;
     let moved = both("198.51.100.12", "198.51.100.13");
     let refusal = fixture.send(SERVER_SIDE, &moved).await.err().context("no conflict")?;

@@ -1,5 +1,7 @@
 //! manifests/install.sh against an API server with Nodes. The builds, ssh and the controllers are mocks.
 
+mod sshd;
+
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use std::fs;

@@ -107,6 +107,7 @@ impl Recorder {
         };
         let inputs = LeaseSyncInputs {
             lease_owner: Default::default(),
+            etcd_lost_rx: tokio::sync::watch::channel(None).1,
             interfaces_rx: links_rx,
             ownership_rx,
             heard_rx: watch::channel(Arc::default()).1,

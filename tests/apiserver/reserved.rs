@@ -144,7 +144,6 @@ async fn forbidden_read_is_named_once_and_blocks_nothing() -> Result<()> {
     let role = "system:kube-vip-cloud-controller-role";
     let patch = ["patch", "clusterrole", role, "--type=merge", "-p", &without_nodes.to_string()];
     output(bare.kubectl(&patch)).await?;
-    output(bare.kubectl(&["-n", "default", "delete", "role", "kube-vip-cloud-controller"])).await?;
     let unprivileged = client_of(bare.provider()).await?;
     let nodes: Api<Node> = Api::all(unprivileged.clone());
     forbidden(&nodes).await?;

@@ -5,7 +5,7 @@
 # too, n2 and n3 are workers. Beside them on the Ethernet segment stand the hosts client, judge, admin and router.
 # With BED_CONTROL_PLANES=3, n1, n2 and n3 are control planes behind a VIP, each with a member of etcd and kube-vip as a
 # static pod, and n4 is a node that nobody has joined yet. With BED_PEERS=1 beside it, those pods are raft peers with a load balancer,
-# and the cluster is made through vip.mycluster.local:8443.
+# and the cluster is made through vip.mycluster.local:8443. With BED_SERVICES=1 the static pods announce Services, too.
 #
 #   need                      get or name what is missing on this machine (tests/setup.sh)
 #   build [COMMAND...]        put Kubernetes, etcd and containerd into the cache, once: from packages in seconds, or else
@@ -30,7 +30,9 @@
 #   kube-vip NODE ARGUMENT... run kube-vip once from its image
 #   join NODE [worker]        make it one more control plane, or a worker
 #   reset NODE                take it out of the cluster, and leave it as it was at first
+#   wipe NODE                 the same after a power cut, of which the cluster is not told
 #   members                   the members of etcd, one line each
+#   leave-etcd NODE           remove its member
 #
 # The cache is in $KUBE_VIP_BED_CACHE (default ~/.cache/kube-vip-bed), a running test cluster in $KUBE_VIP_BED_STATE (default
 # /var/tmp/kube-vip-bed). Needs root, but for need and build. BED_NAME=b makes or means another test cluster, beside the first.
@@ -192,7 +194,9 @@ main() {
     join) if [[ ${2:-} == worker ]]; then join_worker "$1"; else takes $# 1; join_control_plane "$1"; fi ;;
     init) takes $# 2; init_other_cluster "$@" ;;
     reset) takes $# 1; reset_node "$1" ;;
+    wipe) takes $# 1; wipe_node "$1" ;;
     members) members ;;
+    leave-etcd) takes $# 1; leave_etcd "$1" ;;
     *) usage ;;
   esac
 }

@@ -157,6 +157,9 @@ down() {
 # Nothing here minds what an interrupted start has not made yet.
 remove_all() {
   [[ -d $BED_STATE ]] || return 0
+  # KUBE_VIP_BED_STATE may name a folder with the files of others.
+  [[ -e $BED_STATE/control-planes || -z $(ls -A "$BED_STATE") || -z ${KUBE_VIP_BED_STATE:-} ]] ||
+    die "$BED_STATE is not the folder of a test cluster, and is not removed; set KUBE_VIP_BED_STATE to a new one"
   rm -f "$BED_STATE/up"
   stop_nodes
   remove_segment

@@ -24,7 +24,7 @@ write_manifest() {
     write_peer "$node"
     return
   fi
-  (($# > 0)) || set -- --interface eth0 --address "$VIP4,$VIP6_NAME" --controlplane --arp --leaderElection
+  (($# > 0)) || set -- --interface eth0 --address "$VIP4,$VIP6_NAME" --controlplane --arp --leaderElection ${BED_SERVICES:+--services}
   say "$node: kube-vip manifest pod $* > /etc/kubernetes/manifests/kube-vip.yaml"
   new=$(put_aside "$node" kube-vip)
   kube_vip "$node" manifest pod "$@" >"$new" || die "kube-vip printed no manifest on $node"
@@ -101,17 +101,44 @@ reset_node() {
   say "$1 is bare again"
 }
 
-# members: what `etcdctl member list` shows; etcd's own gateway for JSON needs no etcdctl.
+# wipe_node NODE: switches it off without a word to the cluster. A new machine of the same name takes its place.
+wipe_node() {
+  cable "$1" down
+  crash_node "$1"
+  in_node "$1" sh -c 'rm -f /etc/kubernetes/*.conf /etc/kubernetes/manifests/*; rm -rf /var/lib/etcd/*'
+  in_node "$1" ip -4 address flush dev eth0 dynamic
+  in_node "$1" nft list tables | sed -nE 's/^table (\S+ kube-.*)/delete table \1/p' | in_node "$1" nft -f -
+  in_node "$1" conntrack --flush 2>/dev/null
+  boot_node "$1"
+  until_true 60 "containerd on $1" in_node "$1" ctr version &>/dev/null
+  reset_node "$1"
+  cable "$1" up
+}
+
+# ask_etcd NODE PATH JSON: etcd's own gateway for JSON needs no etcdctl.
+ask_etcd() {
+  local pki=/etc/kubernetes/pki/etcd
+  in_node "$1" curl --silent --show-error --fail --max-time 5 --cacert $pki/ca.crt --cert $pki/server.crt \
+    --key $pki/server.key --data "$3" "https://127.0.0.1:2379/v3/$2" && echo
+}
+
+# members: what `etcdctl member list` shows.
 members() {
-  local pki=/etc/kubernetes/pki/etcd node
+  local node
   for node in "${NODES[@]}"; do
     [[ -e $(static_pod "$node" etcd) ]] || continue
-    { in_node "$node" curl --silent --show-error --fail --max-time 5 --cacert $pki/ca.crt --cert $pki/server.crt \
-      --key $pki/server.key --data '{}' https://127.0.0.1:2379/v3/cluster/member/list && echo; } |
-      tr '{' '\n' | sed -n 's/.*"name":"\([^"]*\)".*"clientURLs":\["\([^"]*\)".*/\1 \2/p'
+    ask_etcd "$node" cluster/member/list '{}' | tr '{' '\n' | sed -n 's/.*"name":"\([^"]*\)".*"clientURLs":\["\([^"]*\)".*/\1 \2/p'
     return
   done
   die 'no node runs etcd'
+}
+
+# leave_etcd NODE: another member removes it, as Cluster API does. Its data stays, so it cannot start again.
+leave_etcd() {
+  local id other
+  id=$(ask_etcd "$1" cluster/member/list '{}' | sed 's/.*"member_id":"\([0-9]*\)".*/\1/')
+  other=$(members | awk -v node="$1" '$1 != node { other = $1 } END { print other }')
+  ask_etcd "$other" cluster/member/remove "{\"ID\": \"$id\"}" >/dev/null
 }
 
 # upgrade NODE: another image in the manifest of the static pod; the same one by another name.

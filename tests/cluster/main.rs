@@ -7,3 +7,4 @@ mod networks;
 mod privilege;
 mod quiet;
 mod services;
+mod year;

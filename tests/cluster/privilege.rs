@@ -36,10 +36,18 @@ async fn every_request_is_granted_by_a_role() -> Result<()> {
         let reads_for_update = |entry: &AuditEntry| {
             entry.reads_one("services") && refused_early.contains(&entry.object())
         };
-        let refused = asked
-            .iter()
-            .filter(|entry| entry.is_forbidden() && !is_granted(entry) && !reads_for_update(entry));
-        let refused: Vec<_> = refused.map(ToString::to_string).collect();
+        let mut refused = Vec::new();
+        // For the same roles, each refused list of EndpointSlices is followed by one list of Endpoints.
+        let mut due_lists = 0;
+        for entry in asked.iter().filter(|entry| entry.is_forbidden()) {
+            if is_granted(entry) {
+                due_lists += usize::from(entry.is_list_of("endpointslices"));
+            } else if entry.is_list_of("endpoints") && due_lists > 0 {
+                due_lists -= 1;
+            } else if !reads_for_update(entry) {
+                refused.push(entry.to_string());
+            }
+        }
         assert_eq!(refused, [] as [String; 0], "refused to {service_account}");
     }
     Ok(())

@@ -211,6 +211,16 @@ fn text(path: &Path) -> Result<String> {
     fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
+fn facts_of_all_versions(subject: &str, beginning: &str) -> Result<Vec<(String, String)>> {
+    let mut found = Vec::new();
+    for version in versions()? {
+        let facts = read(&version, subject)?.into_iter().filter(|fact| fact.starts_with(beginning));
+        found.extend(facts.map(|fact| (format!("{version}/{subject}"), fact)));
+    }
+    ensure!(!found.is_empty(), "{DIFFERENCES}: no version had {beginning:?}");
+    Ok(found)
+}
+
 /// The wanted differences: what they are of, and the fact that is no more.
 fn differences() -> Result<Vec<(String, String)>> {
     let text = text(&recordings().join(DIFFERENCES))?;
@@ -223,7 +233,12 @@ fn differences() -> Result<Vec<(String, String)>> {
         let reason = lines.next_if(|next| next.starts_with(' '));
         ensure!(reason.is_some(), "{DIFFERENCES}: no reason below {line:?}");
         while lines.next_if(|next| next.starts_with(' ')).is_some() {}
-        found.push((name.to_owned(), fact.to_owned()));
+        match (name.strip_prefix("*/"), fact.strip_suffix('*')) {
+            (Some(subject), Some(beginning)) => {
+                found.extend(facts_of_all_versions(subject, beginning)?)
+            }
+            _ => found.push((name.to_owned(), fact.to_owned())),
+        }
     }
     Ok(found)
 }

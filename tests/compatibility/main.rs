@@ -20,6 +20,8 @@
 //!   conditions.rs     the conditions of Services, pools with the addresses of nodes, and the ports of the control plane
 //!   allocation_records.rs  each part of the annotation kube-vip.io/allocation
 //!   plugin.rs         flags, JSON and exit statuses of kubectl vip, on the test cluster
+//!   routed_node.rs    /summary, loop tables, host routes, BGP timers, Leases of a node, router-config and cleanup
+//!   packet_loss.rs    the lossy nodes of hellos
 //!   charts.rs         values of the charts that render without a cluster, and the names of their objects
 //!   edited_services.rs  no upgrade moves a Service, whatever was edited before
 //!   reference.rs      all documented metrics, annotations and reasons of Events
@@ -53,9 +55,11 @@ mod leases;
 mod lost_nodes;
 mod named_pools;
 mod objects;
+mod packet_loss;
 mod peers;
 mod plugin;
 mod pool_announcements;
 mod raft;
 mod reference;
+mod routed_node;
 mod shared_addresses;

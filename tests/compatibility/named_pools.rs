@@ -11,31 +11,41 @@ use tests::api_server::Bare;
 use tests::cluster::SOON;
 use tests::cluster::service::NewService;
 use tests::local;
+use types::bgp::peer_options::{BGP_PORT, BgpRole, PeerDistance};
 use types::pools::NamedPeer;
 
 /// Returns what each field of `peer` is taken for. No command prints that without a session.
 fn peer_meaning(peer: &NamedPeer) -> Value {
-    let bfd = peer.bfd.map(|bfd| {
+    let ttl_security = match peer.options.distance {
+        PeerDistance::TtlSecurity(hops) => Some(hops),
+        _ => None,
+    };
+    let role = peer.options.role.map(|role| match role {
+        BgpRole::CUSTOMER => "Customer",
+        BgpRole::ROUTE_SERVER_CLIENT => "RouteServerClient",
+        _ => "another",
+    });
+    let bfd = peer.options.bfd.map(|bfd| {
         format!("{:?} out, {:?} in, {} times", bfd.transmit, bfd.receive, bfd.multiplier)
     });
     json!({
         "address": format!("{:?}", peer.address),
-        "as": peer.peer_as.map(|number| number.0),
+        "as": peer.options.peer_as.map(|number| number.0),
         "local-as": peer.local_as.map(|number| number.0),
         "nodes": Vec::from_iter(peer.nodes.iter().map(ToString::to_string)),
         "source": peer.source.as_ref().map(|source| format!("{source:?}")),
         "router-id": peer.router_id,
-        "port": peer.port,
+        "port": Some(peer.options.port).filter(|port| *port != BGP_PORT),
         "hold-time": peer.hold_time.map(|time| time.as_secs()),
         "keepalive": peer.keepalive.map(|time| time.as_secs()),
         "password-file": peer.password_file,
         "bfd": bfd,
-        "multihop": peer.multihop,
-        "ttl-security": peer.ttl_security,
+        "multihop": matches!(peer.options.distance, PeerDistance::Multihop(_)),
+        "ttl-security": ttl_security,
         "next-hop": peer.next_hops,
-        "graceful-notification": peer.graceful_notification,
-        "role": peer.role.map(|role| format!("{role:?}")),
-        "attributes": peer.attributes,
+        "graceful-notification": peer.options.graceful_notification,
+        "role": role,
+        "attributes": peer.options.attributes,
     })
 }
 

@@ -119,7 +119,7 @@ async fn record() -> Result<()> {
     write("raft.json", &(serde_json::to_string_pretty(&*messages.lock().unwrap())? + "\n"))
 }
 
-fn recorded_owner(status: &announcer_core::status::Status) -> Option<String> {
+fn recorded_owner(status: &types::node_status::Status) -> Option<String> {
     status.raft.as_ref()?.recorded_owner.clone()
 }
 

@@ -32,7 +32,9 @@ compile_specs() {
   printf 'module e2e\n\ngo %s\n' "$GO_AT_LEAST" >"$src/go.mod"
   require_kubernetes "$src"
   copy_specs "$src"
-  go -C "$src" build "${GO_FLAGS[@]}" -ldflags '-s -w' -o "$FOLDER/" . k8s.io/kubernetes/test/images/agnhost
+  # The specs mostly wait, so they are not optimised, which shortens the build.
+  go -C "$src" build -trimpath '-gcflags=all=-N -l -dwarf=false -d=gcstart=1000' -ldflags '-s -w' -o "$FOLDER/" \
+    . k8s.io/kubernetes/test/images/agnhost
   rm -rf "$src"
   echo "$SOURCES" >"$FOLDER/complete"
 }

@@ -7,6 +7,7 @@ mod aggregates;
 mod control_plane;
 mod distant_peers;
 mod ecmp;
+mod first_sessions;
 pub(crate) mod fixture;
 mod hints;
 mod interop_cases;

@@ -1,7 +1,6 @@
 //! Peers on bonds: `make soak PART=bonds` runs this in a virtual machine (tests/platforms/bonds.sh). Its clock ignores the load of the
 //! host, so hellos have their default interval; slower ones would outlast the silence of a bond without any patience.
 
-use announcer_core::status::Status;
 use anyhow::{Result, ensure};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,6 +12,7 @@ use tests::peers::{Peers, VIP};
 use tests::segment::address_history::only_holder;
 use tests::segment::address_log::AddressLog;
 use tests::segment::echo_clients::{ECHO, EchoClients};
+use types::node_status::Status;
 
 /// `miimon` and `downdelay` of the bonds together.
 const BOND_FAILOVER_MS: u64 = 300;

@@ -9,6 +9,7 @@ mod network_managers;
 mod older_kernels;
 mod oldest_kubernetes;
 mod saved_rulesets;
+mod systemd;
 
 use anyhow::Result;
 use tests::lan::Lan;

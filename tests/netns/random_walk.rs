@@ -9,6 +9,7 @@
 //!   promises           what holds after a round   history          what may change in a round
 //!   steady             Services without edits     single_edit      what one edit may change
 //!   silence            writes and logs at rest    comparison       the state beside a fresh cluster
+//!   harmless           events that only look like a fault
 //!   plugin             `check` foretells what goes dark, and `status` agrees with the clients
 //! ```
 
@@ -18,10 +19,12 @@ mod choices;
 mod cluster;
 mod comparison;
 mod config;
+mod harmless;
 mod history;
 mod network;
 mod objects;
 mod plugin;
+mod pod_tunnel;
 mod promises;
 mod silence;
 mod single_edit;
@@ -34,6 +37,7 @@ use choices::{Chooser, GLOBAL_RANGES, Round, new_pool};
 use cluster::{Cluster, Options, Process, Version};
 use comparison::State;
 use config::{Config, Peer};
+use harmless::Harmless;
 use history::History;
 use network::{APPS, RouterName, STEADY_APP};
 use objects::{Endpoints, Node};
@@ -49,6 +53,7 @@ use tests::e2e_hosts::NODES;
 use tests::local::root;
 use tests::released;
 use tokio::time::sleep;
+use types::node_status::problem::ServiceCause;
 
 const STEPS_PER_ROUND: usize = 12;
 const SINGLE_EDITS_PER_ROUND: usize = 5;
@@ -114,6 +119,13 @@ impl Walk {
             self.settle().await?;
         }
         self.start_with_invalid_pool().await?;
+        self.rounds_until(steps / 2).await?;
+        self.harmless_events().await?;
+        self.rounds_until(steps).await?;
+        self.compare_with_fresh_cluster().await
+    }
+
+    async fn rounds_until(&mut self, steps: usize) -> Result<()> {
         while self.steps < steps {
             match self.chooser.rng.between(0, 11) {
                 10..=11 => self.edits_of_pools().await?,
@@ -122,7 +134,24 @@ impl Walk {
                 _ => self.single_edits().await?,
             }
         }
-        self.compare_with_fresh_cluster().await
+        Ok(())
+    }
+
+    async fn harmless_events(&mut self) -> Result<()> {
+        self.say("round: harmless events");
+        // A rough round may have rolled nodes back.
+        if self.cluster.options.version == Version::Released {
+            for node in NODES {
+                self.apply(Step::RollOut(node)).await?;
+            }
+            self.settle().await?;
+        }
+        let clients = SteadyClients::start(&self.cluster, &self.settled).await;
+        for event in Harmless::all(|| self.chooser.pick(NODES).unwrap_or_default()) {
+            self.step(Step::Harmless(event)).await?;
+        }
+        self.record_event(clients.finish().await?)?;
+        self.settle().await.map(drop)
     }
 
     fn say(&self, text: &str) {
@@ -219,7 +248,10 @@ impl Walk {
         wait::answer("the Services of the new process", LATER, || async {
             let services = self.cluster.segment.status_of(node).await?.services;
             ensure!(!services.is_empty(), "it has none");
-            ensure!(services.iter().all(|it| it.cause.as_deref() != Some("starting")), "it starts");
+            ensure!(
+                services.iter().all(|it| it.cause != Some(ServiceCause::Starting)),
+                "it starts"
+            );
             Ok(())
         })
         .await?;

@@ -20,9 +20,7 @@ ROOT=$TOOLS/debian-root-$1-$(cksum <<<"${MODULES[*]} ${PACKAGES[*]}" | cut -d ' 
 
 unpack() {
   local new=$ROOT.new mirror packages
-  # shellcheck disable=SC2016 # for apt
-  mirror=${DEBIAN_MIRROR:-$(own_apt apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sort -u | sed -n 1p)}
-  [[ -n $mirror ]] || die "apt knows no mirror of Debian; name one in DEBIAN_MIRROR"
+  mirror=$(debian_mirror)
   rm -rf "$new"
   mkdir -p "$new/apt/none"
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $SUITE main" >"$new/apt/sources.list"

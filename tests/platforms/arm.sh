@@ -8,7 +8,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 tests/bed/bed.sh need
 type -P qemu-aarch64-static qemu-arm-static qemu-system-aarch64 >/dev/null || install_debs qemu-user-static qemu-system-arm
-make --no-print-directory static
+make --no-print-directory static PROFILE=dist # `make release` has the same
 WORK=$(mktemp -d)
 trap 'rm -rf "$WORK"' EXIT
 
@@ -25,7 +25,7 @@ for platform in linux/arm64 linux/arm/v7; do
     printf '#!/bin/sh\nexec %s "%s" "$@"\n' "$emulator" "$binaries/$program" >"$WORK/$program"
     chmod +x "$WORK/$program"
   done
-  KUBE_VIP_BIN_DIR=$WORK cargo test --workspace --locked --quiet --test unit cli::
+  KUBE_VIP_BIN_DIR=$WORK packaging/cargo.sh native test --workspace --locked --quiet --test unit cli::
 
   say "$platform: a VIP in a virtual machine"
   tests/platforms/arm-vm.sh "$binaries/kube-vip" target/release/kube-vip

@@ -13,7 +13,7 @@ lacking() {
       lacking_set tools fetch
       ;;
     servers) PATH=$PATH:/usr/lib/frr:/usr/libexec/frr:/usr/lib/systemd lacking_set servers fetch ;;
-    network-managers) lacking_set network-managers 'fetch extended' ;;
+    network-managers | ssh) lacking_set "$1" 'fetch extended' ;;
     kubernetes) has_kubernetes || echo "etcd, kube-apiserver and kubectl; $(kubernetes_remedy fetch)" ;;
     old-kubernetes) with_oldest has_kubernetes || echo "the oldest supported Kubernetes; $(kubernetes_remedy 'fetch extended')" ;;
     cluster)

@@ -51,6 +51,9 @@ declare -A PACKAGE_SETS=(
     dbus-daemon dbus-daemon
     network-manager NetworkManager nmcli
     systemd networkctl'
+  [ssh]='
+    openssh-client ssh ssh-keygen
+    openssh-server sshd'
   [packaging]='
     docker-registry docker-registry
     golang-github-containers-common

@@ -118,6 +118,10 @@ wrap() {
       variables+=("QEMU_MODULE_DIR=$root/usr/lib/$(uname -m)-linux-gnu/qemu")
       command+=(-L "$root/usr/share/qemu" -L "$root/usr/share/seabios")
       ;;
+    sshd) # from OpenSSH 9.8 on it starts these programs
+      [[ ! -e $root/usr/lib/openssh/sshd-session ]] || command+=(-o "SshdSessionPath=$root/usr/lib/openssh/sshd-session")
+      [[ ! -e $root/usr/lib/openssh/sshd-auth ]] || command+=(-o "SshdAuthPath=$root/usr/lib/openssh/sshd-auth")
+      ;;
     systemd-analyze) variables+=("SYSTEMD_UNIT_PATH=$root/lib/systemd/system") ;;
     tcpdump) command+=(-Z root) ;; # there is no user tcpdump
     ufw)

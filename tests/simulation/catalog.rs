@@ -11,7 +11,7 @@ const OTHER_PROGRAMS: allocation::Circumstances =
     allocation::Circumstances { has_other_programs: true, ..allocation::Circumstances::USUAL };
 
 /// Each with its name for the variable `SIMULATION`.
-pub const SIMULATIONS: [(&str, Simulation); 18] = [
+pub const SIMULATIONS: [(&str, Simulation); 20] = [
     ("election", |seed| election::run(seed).map(drop)),
     ("segment", |seed| segment::run(seed, segment::Circumstances::USUAL).map(drop)),
     ("restarts", |seed| segment::run(seed, segment::Circumstances::RESTARTS).map(drop)),
@@ -20,6 +20,8 @@ pub const SIMULATIONS: [(&str, Simulation); 18] = [
     ("standby", |seed| segment::run(seed, segment::Circumstances::standby_cut(seed)).map(drop)),
     ("harmless", |seed| segment::run(seed, segment::Circumstances::HARMLESS).map(drop)),
     ("bad-cable", |seed| segment::run(seed, segment::Circumstances::BAD_CABLE).map(drop)),
+    ("routed-restart", |seed| segment::run(seed, segment::Circumstances::ROUTED_RESTART).map(drop)),
+    ("killed-owner", |seed| segment::run(seed, segment::Circumstances::KILLED_OWNER).map(drop)),
     ("regrouping", |seed| regrouping::run(seed, regrouping::OldNodes::Upgraded)),
     ("moves", |seed| regrouping::moves::run(seed).map(drop)),
     ("cloud", |seed| cloud::run(seed, cloud::Circumstances::USUAL).map(drop)),

@@ -167,6 +167,7 @@ pub(crate) fn plain_hello(
         forwarding: None,
         candidacies: Vec::new(),
         knows_egress: false,
+        fence_yields: false,
         lossy_nodes: Vec::new(),
     }
 }

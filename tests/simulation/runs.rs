@@ -117,7 +117,8 @@ fn lease_election_is_deterministic() -> Result<()> {
 fn allocation_never_duplicates_or_loses_an_address() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         let (trace, outcome) = allocation::tell(seed, Circumstances::USUAL);
-        println!("{}\nseed {seed}: {:?}", trace.join("\n"), outcome?);
+        println!("{}", trace.join("\n"));
+        println!("seed {seed}: {:?}", outcome?);
         return Ok(());
     }
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS);
@@ -169,7 +170,8 @@ fn allocation_follows_edits_alike_with_and_without_a_leader() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         return Ok(allocation::edit_rounds::run(seed)?);
     }
-    for seed in 0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / 4 {
+    let regressions = [1_460, 1_944, 2_190, 2_239, 3_166, 4_733];
+    for seed in (0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / 4).chain(regressions) {
         allocation::edit_rounds::run(seed)?;
     }
     Ok(())
@@ -299,6 +301,28 @@ fn bad_cable_is_found_and_takes_nothing() -> Result<()> {
     }
     for seed in 0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / RESTART_SHARE {
         segment::run(seed, segment::Circumstances::BAD_CABLE)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn routed_group_waits_for_its_restarting_owner() -> Result<()> {
+    if let Some(seed) = number("SEED")? {
+        return replay_segment(seed, segment::Circumstances::ROUTED_RESTART);
+    }
+    for seed in 0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / RESTART_SHARE {
+        segment::run(seed, segment::Circumstances::ROUTED_RESTART)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn killed_owner_is_replaced_early_only_if_its_fence_yields() -> Result<()> {
+    if let Some(seed) = number("SEED")? {
+        return replay_segment(seed, segment::Circumstances::KILLED_OWNER);
+    }
+    for seed in 0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / RESTART_SHARE {
+        segment::run(seed, segment::Circumstances::KILLED_OWNER)?;
     }
     Ok(())
 }

@@ -27,7 +27,9 @@
 //! 7. no node sends more ARP or NDP than its budget;
 //! 8. no address leaves an owner that can serve it, and it leaves one that has lost the API or etcd alone;
 //! 9. a claim goes to a preferred node after a minute, not sooner, and stays there;
-//! 10. a node with a bad cable finds that out, no other blames itself, and as a standby it takes nothing;
+//! 10. a bad cable is reported for its own paths alone, and a standby behind it takes nothing;
+//! 11. a routed group waits for the next process of its owner, and moves before the routers drop its route;
+//! 12. a killed owner that does not serve is replaced early, but only if its fence yields;
 //!
 //! and claims that are to be spread are spread evenly in the end.
 
@@ -39,12 +41,14 @@ mod faults;
 mod final_invariants;
 mod harmless;
 mod host;
+mod killed_owner;
 mod network;
 mod output_hash;
 mod ownership_checker;
 mod preferred_nodes;
 mod process;
 mod raft;
+mod routed_restart;
 mod scenario;
 mod standby;
 mod time_limits;
@@ -98,6 +102,7 @@ pub enum FenceTimes {
     /// All have the short one, as with a load balancer, or in version 0.5.0.
     Short,
     /// All have the long one. In every third run each other node has the short one, as during an upgrade from 0.5.0.
+    /// In another third each other node has the fence and the hellos of 0.6.0.
     Drawn,
 }
 
@@ -126,6 +131,10 @@ pub enum FaultMix {
     Harmless,
     /// The cable of one node loses many frames, or those of all nodes do.
     BadCable,
+    /// The owner of a group that only BGP announces restarts, or does not come back.
+    RoutedRestart,
+    /// The owner is killed together with what it serves.
+    KilledOwner,
     /// A node that owns nothing is cut off from everything, and comes back.
     StandbyCut {
         /// Whether hellos ever arrive; if not, the records decide.
@@ -167,6 +176,12 @@ impl Circumstances {
     pub const BAD_CABLE: Self =
         Self { faults: FaultMix::BadCable, preferences: Preferences::Never, ..Self::USUAL };
 
+    /// The routers keep the route of a restarting owner.
+    pub const ROUTED_RESTART: Self = Self { faults: FaultMix::RoutedRestart, ..Self::BAD_CABLE };
+
+    /// The kernel of the owner answers, and refuses connections.
+    pub const KILLED_OWNER: Self = Self { faults: FaultMix::KilledOwner, ..Self::BAD_CABLE };
+
     /// A standby is cut off. Seeds take turns with Leases and raft, with hellos and without.
     #[must_use]
     pub const fn standby_cut(seed: u64) -> Self {
@@ -178,6 +193,10 @@ impl Circumstances {
     #[must_use]
     pub const fn for_regressions(self) -> Self {
         Self { preferences: Preferences::Never, fence_times: FenceTimes::Short, ..self }
+    }
+
+    fn is_routed(self) -> bool {
+        self.faults == FaultMix::RoutedRestart
     }
 
     fn has_hellos(self) -> bool {
@@ -355,7 +374,9 @@ impl Run {
             FaultMix::SlowRestart => scene.with_slow_restart(&mut rng),
             FaultMix::Harmless => scene.with_switch(&mut rng),
             FaultMix::StandbyCut { .. } => scene.with_standby(),
-            FaultMix::BadCable => scene.with_three_nodes_or_more(),
+            FaultMix::BadCable | FaultMix::KilledOwner | FaultMix::RoutedRestart => {
+                scene.with_three_nodes_or_more()
+            }
         };
         let mut scene = scene.with_preferences(seed, circumstances);
         let name = |who: usize| NodeName(format!("n{who}"));
@@ -373,6 +394,8 @@ impl Run {
             let is_old = seed % 3 == 1 && who % 2 == 1;
             if circumstances.fence_times == FenceTimes::Drawn && !is_old {
                 node.fence_time = fence_time(node.interval);
+                let is_0_6_0 = seed % 3 == 2 && who % 2 == 1;
+                node.kernel.yields_at = (!is_0_6_0).then_some(Duration::ZERO);
             }
         }
         if scene.plot == FaultPlan::Cut && circumstances.fence_times == FenceTimes::Drawn {
@@ -425,8 +448,8 @@ impl Run {
         {
             self.plan(at, SimEvent::Prefers);
         }
-        // The bounds are those of a segment that carries hellos.
-        if self.circumstances.has_hellos() {
+        // The bounds are those of a segment that carries hellos, and of addresses that kernels answer for.
+        if self.circumstances.has_hellos() && !self.circumstances.is_routed() {
             self.plan(SAMPLE_INTERVAL, SimEvent::Look);
         }
         let (begin, end) = self.scene.trouble;
@@ -439,6 +462,12 @@ impl Run {
         }
         if self.circumstances.faults == FaultMix::BadCable {
             return self.play_bad_cable().map(|()| self.outcome);
+        }
+        if self.circumstances.faults == FaultMix::KilledOwner {
+            return self.play_killed_owner().map(|()| self.outcome);
+        }
+        if self.circumstances.is_routed() {
+            return self.play_routed_restart().map(|()| self.outcome);
         }
         if self.circumstances.faults == FaultMix::SlowRestart {
             self.restart_and_cut_off_owner()?;

@@ -76,6 +76,12 @@ impl AuditEntry {
         self.verb == "list"
     }
 
+    /// Whether it listed objects of `resource`.
+    #[must_use]
+    pub fn is_list_of(&self, resource: &str) -> bool {
+        self.lists() && self.object_ref.as_ref().is_some_and(|object| object.resource == resource)
+    }
+
     /// Whether it read one object of `resource`.
     #[must_use]
     pub fn reads_one(&self, resource: &str) -> bool {

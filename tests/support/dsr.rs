@@ -7,8 +7,6 @@ use crate::lan::Lan;
 use crate::lan::netns_socket;
 use crate::process::{kubectl, output};
 use crate::segment::echo_clients::round_trip;
-use announcer_core::dsr::report::DsrStatus;
-use announcer_core::status::Status;
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -20,6 +18,8 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use types::annotations::EXCLUDE_NODE_LABEL;
+use types::node_status::Status;
+use types::node_status::features::DsrStatus;
 
 /// Port of the Service where a server sends a line with its node and one more word, and then repeats what it is told.
 pub const NAMED_ECHO: u16 = 8;

@@ -13,13 +13,13 @@ use crate::node_process::{NodeProcess, OWN_PROCESS_LIST, SLOW_HELLOS};
 use crate::process::{Ended, output, run};
 use crate::scratch::ScratchFolder;
 use crate::waited::is_in_test;
-use announcer_core::status::Status;
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use tokio::process::Command;
+use types::node_status::Status;
 
 /// The VIP of the peers.
 pub const VIP: IpAddr = IpAddr::V4(VIP_V4);

@@ -20,9 +20,7 @@ pub use path::Path;
 use crate::cluster::wait;
 use crate::process::{Running, output};
 use crate::scratch::ScratchFolder;
-use announcer_core::model::bgp_peer::{
-    NextHops, PeerConfig, PeerName, PeerOptions, RouterId, UpdateSource,
-};
+use announcer_core::model::bgp_peer::{NextHops, PeerConfig, PeerName, RouterId, UpdateSource};
 use anyhow::{Result, ensure};
 use ipnet::IpNet;
 use std::collections::BTreeSet;
@@ -32,6 +30,7 @@ use std::time::Duration;
 use tokio::process::Command;
 use types::address::Family;
 use types::bgp::AsNumber;
+use types::bgp::peer_options::PeerOptions;
 
 /// How long a router may take until it answers.
 const START: Duration = Duration::from_secs(20);

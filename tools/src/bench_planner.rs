@@ -1,4 +1,4 @@
-//! The planner alone: what one event costs among many Services, for `docs/benchmarks.md`.
+//! The planner alone: what one event costs among many Services, for `docs/development/benchmarks.md`.
 //!
 //! `planner SERVICES EVENTS` prints the microseconds of CPU time for an event of each kind, and how many plans it makes:
 //! where all Services have one owner, each has its own, and all nodes announce them by BGP. For each Service of type

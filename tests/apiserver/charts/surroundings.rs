@@ -86,3 +86,20 @@ async fn release_in_another_namespace_reserves_the_control_plane_address_of_both
     assert_eq!(given, ["198.51.100.10".parse::<IpAddr>()?]);
     Ok(())
 }
+
+#[tokio::test]
+async fn list_of_capabilities_stays_as_the_user_has_set_it() -> Result<()> {
+    let helm = Helm::built().await?;
+    for (capabilities, expected) in [
+        (json!({}), json!(["NET_ADMIN", "NET_RAW", "IPC_LOCK"])),
+        (json!({"add": ["NET_RAW", "NET_ADMIN"]}), json!(["NET_RAW", "NET_ADMIN"])),
+        (json!({"drop": ["ALL", "IPC_LOCK"]}), json!(["NET_ADMIN", "NET_RAW"])),
+    ] {
+        let values = json!({"securityContext": {"capabilities": capabilities}});
+        let objects =
+            helm.render(ANNOUNCER, ANNOUNCER, &values).await?.map_err(anyhow::Error::msg)?;
+        let context = &container(object(&objects, "DaemonSet")?)["securityContext"];
+        assert_eq!(context["capabilities"]["add"], expected, "{values}");
+    }
+    Ok(())
+}

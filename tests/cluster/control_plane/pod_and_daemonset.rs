@@ -165,7 +165,11 @@ async fn apply_as_for_k3s(vips: &str) -> Result<()> {
     let mut script = Command::new("sh");
     script.arg(root().join("manifests/k3s.sh"));
     script.envs([("vipAddress", vips), ("vipInterface", "eth0")]);
-    let file = ScratchFile::with(&output(script).await?)?;
+    // Only its account differs: the script prints the roles, too, so it need not run with older ones.
+    let printed = output(script).await?;
+    let own_account = "serviceAccountName: kube-vip-cp\n";
+    ensure!(printed.contains(own_account), "{printed}");
+    let file = ScratchFile::with(&printed.replace(own_account, "serviceAccountName: kube-vip\n"))?;
     let said = output(kubectl(&["apply", "-f", &file.path().to_string_lossy()])).await?;
     ensure!(said.lines().all(|line| line.ends_with(" unchanged")), "it is something else:\n{said}");
     Ok(())

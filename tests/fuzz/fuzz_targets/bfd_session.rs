@@ -11,10 +11,10 @@
 
 use announcer_core::bfd::packet::{BfdPacket, Discriminator, PACKET_LENGTH};
 use announcer_core::bfd::session::{BfdFsm, BfdInput};
-use announcer_core::model::bgp_peer::Bfd;
 use libfuzzer_sys::fuzz_target;
 use std::num::{NonZeroU8, NonZeroU32};
 use std::time::Duration;
+use types::bgp::peer_options::Bfd;
 use types::state_machine::{StateMachine, Time};
 
 const SETTINGS: Bfd = Bfd {

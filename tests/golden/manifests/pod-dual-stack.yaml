@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: kube-vip
     app.kubernetes.io/component: announcer
     app.kubernetes.io/part-of: kube-vip
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
   annotations:
     prometheus.io/scrape: "true"
     prometheus.io/port: "2113"
@@ -17,9 +17,10 @@ spec:
   hostNetwork: true
   priorityClassName: system-node-critical
   terminationGracePeriodSeconds: 10
+  priority: 2000001000
   containers:
   - name: kube-vip
-    image: "localhost/kube-vip:v0.6.0"
+    image: "localhost/kube-vip:v0.7.0"
     imagePullPolicy: IfNotPresent
     terminationMessagePolicy: FallbackToLogsOnError
     args: [manager]

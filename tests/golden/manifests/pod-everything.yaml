@@ -8,12 +8,13 @@ metadata:
     app.kubernetes.io/name: kube-vip
     app.kubernetes.io/component: announcer
     app.kubernetes.io/part-of: kube-vip
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   automountServiceAccountToken: false
   hostNetwork: true
   priorityClassName: system-node-critical
   terminationGracePeriodSeconds: 10
+  priority: 2000001000
   containers:
   - name: kube-vip
     image: "registry.example.com/kube-vip:v1"

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tests::cluster::wait;
 use tests::l2_cluster::BareSegment;
 use tests::lan::netns_socket::listen;
+use tests::routed_segment::{RoutedSegment, VIP, start_frr};
 use tests::routers::{Program, Router, neighbor};
 use tests::segment::carrying;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -59,4 +60,29 @@ async fn vip_is_advertised_while_control_plane_is_healthy() -> Result<()> {
     told(&router, VIPS[0], one).await?;
     health.abort();
     Ok(())
+}
+
+#[tokio::test]
+async fn election_can_be_limited_to_the_control_plane_as_in_the_original() -> Result<()> {
+    let mut lab = RoutedSegment::make(2).await?;
+    let service = "192.0.2.8".parse()?;
+    let web = lab.segment.expose("web", &[service], lab.segment.nodes()).await?;
+    let _router = start_frr(&lab.segment, "").await?;
+    lab.set_control_plane();
+    lab.set("svc_enable", "true");
+    lab.set("vip_leaderelection", "true");
+    lab.start_all()?;
+    lab.await_log("n1", "set svc_leaderelection=false").await?;
+    lab.await_next_hops(service, 1).await?;
+
+    // A signal waits until each elected address has an owner. Between the restarts only one node takes it for elected.
+    let _without_settling = lab.segment.begin_fault().await?;
+    lab.set("svc_leaderelection", "false");
+    for node in ["n1", "n2"] {
+        lab.stop(node).await?;
+        lab.start(node)?;
+    }
+    lab.await_next_hops(service, 2).await?;
+    lab.await_next_hops(VIP, 1).await?;
+    web.addresses().await.map(drop)
 }

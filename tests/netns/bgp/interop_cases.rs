@@ -1,7 +1,6 @@
 //! Interoperability cases of the announcer and BGP routers.
 
 use super::fixture::{By, NODE, OURS, RouterFixture, SOON, Terms, VIPS, none, one, told};
-use announcer_core::model::bgp_peer::{Bfd, BgpRole, PeerDistance};
 use anyhow::{Result, ensure};
 use futures::future::{LocalBoxFuture, try_join_all};
 use serde_json::json;
@@ -13,6 +12,7 @@ use tests::process::Running;
 use tests::routers::{Path, Program, Router};
 use types::bgp::AsNumber;
 use types::bgp::community::{Community, ExtendedCommunity, LargeCommunity};
+use types::bgp::peer_options::{Bfd, BgpRole, PeerDistance};
 
 /// One line of the table.
 pub(crate) struct Row {

@@ -1,21 +1,23 @@
 //! A node becomes a next hop only when its kube-proxy has the rules. The test answers in the place of kube-proxy.
 
 use super::fixture::{SOON, one};
+use crate::dhcp::fixture::shell;
 use anyhow::Result;
 use serde_json::json;
 use std::net::{Ipv4Addr, SocketAddr};
+use tests::cluster::wait;
 use tests::lan::netns_socket::listen;
 use tests::routed_segment::{RoutedSegment, VIP, start_frr};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
-fn listen_on(lab: &RoutedSegment, node: &str, port: u16) -> Result<TcpListener> {
+pub(super) fn listen_on(lab: &RoutedSegment, node: &str, port: u16) -> Result<TcpListener> {
     listen(&lab.segment, node, SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)))
 }
 
 /// Answers `count` requests for `path`, and closes all other connections.
-async fn answer(
+pub(super) async fn answer(
     listener: &TcpListener,
     count: usize,
     path: &str,
@@ -29,8 +31,8 @@ async fn answer(
         let mut request = [0; 1_024];
         if stream.read(&mut request).await.is_ok()
             && request.starts_with(format!("GET {path} ").as_bytes())
+            && stream.write_all(response.as_bytes()).await.is_ok()
         {
-            stream.write_all(response.as_bytes()).await?;
             answered += 1;
         }
     }
@@ -58,7 +60,7 @@ async fn booted_node_waits_for_the_first_sync_of_kube_proxy() -> Result<()> {
 }
 
 #[tokio::test]
-async fn first_pod_on_a_further_node_waits_for_its_health_check() -> Result<()> {
+async fn first_pod_on_a_further_node_waits_for_its_health_check_but_not_for_ever() -> Result<()> {
     let mut lab = RoutedSegment::make(2).await?;
     let local = json!({"spec": {"externalTrafficPolicy": "Local", "healthCheckNodePort": 30_007}});
     lab.segment.expose_with("web", &[VIP], &["n1".to_owned()], &local).await?;
@@ -70,8 +72,29 @@ async fn first_pod_on_a_further_node_waits_for_its_health_check() -> Result<()> 
     lab.segment.settled().await?;
 
     lab.segment.set_endpoints("web", lab.segment.nodes()).await?;
-    timeout(SOON, answer(&health, 8, "/healthz", 503, "")).await??;
+    timeout(SOON, answer(&health, 5, "/healthz", 503, "")).await??;
     one(&router.paths(VIP.into()).await?)?;
-    timeout(SOON, answer(&health, 1, "/healthz", 200, "")).await??;
-    lab.await_next_hops(VIP, 2).await
+    tokio::select! {
+        result = lab.await_next_hops(VIP, 2) => result,
+        result = answer(&health, usize::MAX, "/healthz", 503, "") => result,
+    }
+}
+
+#[tokio::test]
+async fn proxy_on_the_ipv6_loopback_is_found_and_its_removal_leaves_the_pod_ready() -> Result<()> {
+    let mut lab = RoutedSegment::make(1).await?;
+    let health = listen(&lab.segment, "n1", "[::1]:10256".parse()?)?;
+    lab.start_all()?;
+    let await_readiness = async |text: &str| {
+        let curl = format!(
+            "curl -s --noproxy '*' -w ' status %{{http_code}}' 127.0.0.1:2112/readyz | grep '{text}'"
+        );
+        wait::answer(text, SOON, || shell(&lab.segment, "n1", &curl)).await.map(drop)
+    };
+    tokio::select! {
+        result = await_readiness("failed check of kube-proxy") => result?,
+        result = answer(&health, usize::MAX, "/healthz", 503, "") => result?,
+    }
+    drop(health);
+    await_readiness("status 200").await
 }

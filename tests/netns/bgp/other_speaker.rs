@@ -1,9 +1,11 @@
-//! BIRD on the node announces a pod to the same router, as a network plugin does.
+//! Other programs on the node connect to the same router: BIRD, as a network plugin does, a second kube-vip, and checks of the port.
 
 use super::fixture::{await_not_ready, one, told};
+use crate::dhcp::fixture::shell;
 use anyhow::{Result, ensure};
 use std::net::{IpAddr, Ipv4Addr};
 use tests::process::run;
+use tests::routed_segment::ROUTER;
 use tests::routed_segment::{RoutedSegment, VIP, start_frr};
 use tests::routers::{Program, Router};
 
@@ -59,4 +61,76 @@ async fn later_program_gets_the_session_that_the_router_has_ended_for_it() -> Re
 #[tokio::test]
 async fn later_program_gets_the_session_although_the_router_refuses_it() -> Result<()> {
     ensure_later_program_gets_the_session("0").await
+}
+
+#[tokio::test]
+async fn checks_of_the_routers_port_cost_no_route() -> Result<()> {
+    let mut lab = RoutedSegment::make(1).await?;
+    lab.segment.expose("web", &[VIP], lab.segment.nodes()).await?;
+    let _router = start_frr(&lab.segment, "").await?;
+    lab.start("n1")?;
+    lab.await_next_hops(VIP, 1).await?;
+    let curl = "curl -s --noproxy '*' -m 2 198.18.0.1:179 >/dev/null || true";
+    let telnet = "bash -c 'exec 3</dev/tcp/198.18.0.1/179 && sleep 3'";
+    for check in [telnet, curl, curl] {
+        let seen = lab.segment.announcer("n1")?.lines().len();
+        shell(&lab.segment, "n1", check).await?;
+        let route = shell(&lab.segment, ROUTER, &format!("ip route show {VIP}")).await?;
+        ensure!(route.contains("via"), "no route after {check}");
+        // FRR ends our session for any new connection.
+        let is_established = |line: &str| line.contains("BGP session established").then_some(());
+        lab.segment
+            .announcer("n1")?
+            .line(seen, is_established, "the next session", tests::cluster::LATER)
+            .await?;
+    }
+    let log = lab.segment.announcer("n1")?.lines().concat();
+    ensure!(!log.contains(HINT), "{log}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn process_of_the_control_plane_gets_the_session_in_either_order() -> Result<()> {
+    for order in [["n1", "n1/cp"], ["n1/cp", "n1"]] {
+        let mut lab = RoutedSegment::make(1).await?;
+        let service = "192.0.2.8".parse()?;
+        lab.segment.expose("web", &[service], lab.segment.nodes()).await?;
+        let _router = start_frr(&lab.segment, "").await?;
+        let for_services = lab.settings.clone();
+        for place in order {
+            lab.settings.clone_from(&for_services);
+            if place == "n1/cp" {
+                lab.set_control_plane();
+                lab.set("svc_enable", "true");
+            }
+            lab.start(place)?;
+            lab.await_next_hops(service, 1).await?;
+        }
+        lab.await_log("n1", HINT).await?;
+        lab.await_next_hops(VIP, 1).await?;
+        lab.await_next_hops(service, 1).await?;
+        let log = lab.segment.announcer("n1/cp")?.lines().concat();
+        ensure!(!log.contains(HINT), "{log}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn patch_of_the_guide_keeps_the_daemonset_off_control_planes() -> Result<()> {
+    let guide = include_str!("../../../docs/guides/bgp.md");
+    let command = guide.lines().find(|line| line.contains("patch daemonset")).unwrap_or_default();
+    let patch = command.split('\'').nth(1).unwrap_or_default();
+    let api = tests::api_server::Bare::start_own().await?;
+    api.apply(&tests::local::root().join("manifests/announcer.yaml")).await?;
+    let ended = run(api.kubectl(&[
+        "-n=kube-system",
+        "patch",
+        "daemonset/kube-vip-ds",
+        "-p",
+        patch,
+        "-o=jsonpath={..nodeSelectorTerms..operator}",
+    ]))
+    .await?;
+    ensure!(ended.stdout == "DoesNotExist", "{ended:?}");
+    Ok(())
 }

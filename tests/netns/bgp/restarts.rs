@@ -1,5 +1,7 @@
 //! An update of kube-vip changes no next hop, and a reboot leaves none behind. A listener stands for the kubelet.
 
+use super::kube_proxy::{answer, listen_on};
+use crate::l2_failover::health::await_note;
 use anyhow::{Result, ensure};
 use tests::lan::netns_socket::listen;
 use tests::lost_nodes::nft;
@@ -97,4 +99,42 @@ async fn reboot_withdraws_the_route_and_removes_the_address() -> Result<()> {
 #[tokio::test]
 async fn graceful_node_shutdown_is_no_restart() -> Result<()> {
     ensure_reboot_withdraws(true).await
+}
+
+#[tokio::test]
+async fn only_node_with_a_session_keeps_its_route_when_it_is_cordoned_and_stopped() -> Result<()> {
+    let mut lab = with_service().await?;
+    let _router = start_frr(&lab.segment, " neighbor 198.18.0.12 shutdown").await?;
+    lab.start_all()?;
+    lab.await_next_hops(VIP, 1).await?;
+    await_note(&lab.segment, "n2", "none is established").await?;
+    let mut clients = EchoClients::default();
+    clients.open(&lab.segment, FAR, &[VIP], 5).await?;
+    lab.segment.set_cordoned("n1", true).await?;
+    // Longer than a route is drained. No event says that it stays.
+    tokio::time::sleep(std::time::Duration::from_secs(4)).await;
+    clients.ensure_kept("a cordon").await?;
+    lab.stop("n1").await?;
+    clients.ensure_kept("a signal without a kubelet").await
+}
+
+#[tokio::test]
+async fn update_keeps_the_routes_while_kube_proxy_calls_itself_unhealthy() -> Result<()> {
+    let mut lab = with_control_plane().await?;
+    lab.set("svc_enable", "true");
+    let _router = start_frr(&lab.segment, "").await?;
+    let health = listen_on(&lab, "n1", 10_256)?;
+    let update = async {
+        lab.start("n1")?;
+        lab.await_next_hops(VIP, 1).await?;
+        await_note(&lab.segment, "n1", "failed check of kube-proxy").await?;
+        let mut clients = EchoClients::default();
+        clients.open(&lab.segment, FAR, &[VIP], 5).await?;
+        lab.stop("n1").await?;
+        clients.ensure_kept("the signal").await
+    };
+    tokio::select! {
+        result = update => result,
+        result = answer(&health, usize::MAX, "/healthz", 503, "") => result,
+    }
 }

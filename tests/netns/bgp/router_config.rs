@@ -17,6 +17,24 @@ const INTERNAL: &str = "{address: 'fd98:18::1', as: 65001, local-as: 65001, ttl-
 const MULTIHOP: &str =
     "{address: 198.18.0.1, as: 65000, local-as: 65001, multihop: true, role: customer}";
 
+/// Returns the `bird.conf` of Debian's package without its protocols device and kernel.
+fn debian_bird_conf_as_in_the_guide() -> Result<String> {
+    // The package is installed, or tests/setup.sh has unpacked it beside a folder of the PATH.
+    let folders = std::env::var_os("PATH").context("no PATH")?;
+    let unpacked = std::env::split_paths(&folders).map(|folder| folder.join("../servers"));
+    let mut files = unpacked.chain(["/".into()]).map(|root| root.join("usr/share/bird2/bird.conf"));
+    let mut text = std::fs::read_to_string(
+        files.find(|file| file.exists()).context("no bird.conf of Debian")?,
+    )?;
+    for protocol in ["\nprotocol device {", "\nprotocol kernel {"] {
+        while let Some((before, rest)) = text.split_once(protocol) {
+            text = format!("{before}{}", rest.split_once("\n}").context("no end")?.1);
+        }
+    }
+    // A test must not write to the log of its machine.
+    Ok(text.replace("log syslog all;", ""))
+}
+
 async fn ensure_clients_are_served(kind: Program, peer: &str) -> Result<()> {
     let mut lab = RoutedSegment::make(2).await?;
     let secret = ScratchFolder::new()?;
@@ -28,7 +46,10 @@ async fn ensure_clients_are_served(kind: Program, peer: &str) -> Result<()> {
 
     let mut plugin = program("kubectl-vip")?;
     plugin.args(["router-config", &kind.to_string(), "--kubeconfig"]).arg(lab.segment.api.admin());
-    let config = output(plugin).await?.replace("REPLACE-WITH-THE-PASSWORD", "s3cret");
+    let mut config = output(plugin).await?.replace("REPLACE-WITH-THE-PASSWORD", "s3cret");
+    if kind == Program::Bird {
+        config = debian_bird_conf_as_in_the_guide()? + &config;
+    }
     if kind == Program::Frr {
         // Its daemons skip what they do not understand.
         let file = ScratchFile::with(&config)?;

@@ -71,7 +71,7 @@ async fn api_key_is_not_sent_to_untrusted_server() -> Result<()> {
     let (server, line) = serve(&mut peers, Cloud::Hetzner)?;
     peers.variables.clear();
     peers.start("n1", &format!("vip: {VIP}\ninterface: eth0\nsingleNode: true\n{line}"))?;
-    let has_note = |status: &announcer_core::status::Status| {
+    let has_note = |status: &types::node_status::Status| {
         status.notes.iter().any(|note| note.contains("invalid peer certificate"))
     };
     peers.status("n1", "the problem", has_note).await?;

@@ -1,7 +1,7 @@
 //! Announcers in a cluster whose nodes do not hear each other's hellos, as in a cloud.
 
 use crate::cloud::fixture::{check_key_is_not_logged, drop_hellos, logs, provider_config};
-use announcer_core::model::bgp_peer::{PeerDistance, PeerName};
+use announcer_core::model::bgp_peer::PeerName;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use simulation::cloud::double::{API_KEY, Double, Fault};
@@ -18,6 +18,7 @@ use tests::routers::{Program, Router, neighbor};
 use tests::scratch::ScratchFolder;
 use types::annotations::{METALLB_DISABLED_POOL, METALLB_POOL};
 use types::bgp::AsNumber;
+use types::bgp::peer_options::PeerDistance;
 
 const SERVICE: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 9);
 const CONTROL_PLANE: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 10);

@@ -70,7 +70,7 @@ async fn take_turns(peers: &mut Peers) -> Result<()> {
     ensure!(server.assigned(VIP_V4, "n10", TURNS).await? == "n2");
     peers.logs("n2", &[ASSIGNED]).await?;
     peers.recorded(&["n1", "n2", "n3"], "n2").await?;
-    let is_healthy = |status: &announcer_core::status::Status| {
+    let is_healthy = |status: &types::node_status::Status| {
         status.interfaces.iter().all(|interface| interface.health == "healthy")
     };
     peers.status("n2", "its health", is_healthy).await.map(drop)

@@ -3,7 +3,6 @@
 
 use announcer::bfd::{self, BfdHandle, BfdMetrics, PathWatch};
 use announcer_core::bfd::session::PathState;
-use announcer_core::model::bgp_peer::{Bfd, PeerDistance};
 use prometheus_client::registry::Registry;
 use shared::clock::Clock;
 use std::net::{SocketAddr, UdpSocket};
@@ -16,6 +15,7 @@ use tests::routers::start_frr;
 use tests::scratch::ScratchFolder;
 use tokio::process::Command;
 use tokio::time::timeout;
+use types::bgp::peer_options::{Bfd, PeerDistance};
 
 /// A path breaks after half a second without a packet: a busy machine may keep a daemon waiting for shorter.
 const FAST: Bfd = Bfd {

@@ -118,7 +118,7 @@ fn second_interface_on_segment_is_fenced_too() {
     node.ip_batch("addr add 192.0.2.12/24 dev eth1\naddr add fd00::12/64 dev eth1");
     let mut second = SecondInterface::prepare(&questions.segment);
     assert!(second.answers(), "without a fence");
-    let others = Layout { others: vec!["eth1".to_owned()], without_egress: None };
+    let others = Layout { others: vec!["eth1".to_owned()], without_egress: None, can_close: true };
     let fence = try_raise_beside(node, name("svc"), others, OURS, ENDLESS, &VIPS).unwrap();
     assert!(!second.answers(), "before the first hello");
     questions.send(&hello());
@@ -262,6 +262,7 @@ fn sent_hello(to: MacAddress, owner: bool) -> Vec<u8> {
         answer_time: None,
         candidacies: Vec::new(),
         knows_egress: false,
+        fence_yields: false,
         lossy_nodes: Vec::new(),
     };
     let ip = Ipv4Addr::UNSPECIFIED;

@@ -58,6 +58,7 @@ fn hello(sequence: u64) -> Hello {
         answer_time: None,
         candidacies: Vec::new(),
         knows_egress: false,
+        fence_yields: false,
         lossy_nodes: Vec::new(),
     }
 }

@@ -1,39 +1,69 @@
-//! The cable of the owner loses frames.
+//! The link of the owner loses frames on their way to it, as a bad cable or a full queue does.
 
 use super::health::{await_note, await_owner};
+use super::pauses::ensure_no_takeover;
 use anyhow::{Result, ensure};
 use k8s_openapi::api::core::v1::Event;
 use kube::api::{Api, ListParams};
+use serde_json::json;
 use tests::cluster::{LATER, wait};
 use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::BareSegment;
-use tests::segment::carrying;
+use tests::released;
 
-#[tokio::test]
-async fn owner_with_a_bad_cable_hands_over_and_says_why() -> Result<()> {
-    let mut segment = BareSegment::with_slow_hellos(3).await?;
-    let _web = segment.expose("web", &[ipv4(100)], segment.nodes()).await?;
+/// Every fourth hello of each standby. That is a heavy loss, and makes no node seem silent.
+const LOSS: &str =
+    "iifname p-n2 oifname p-n1 meta pkttype multicast meta l4proto udp numgen inc mod 4 0 drop
+    iifname p-n3 oifname p-n1 meta pkttype multicast meta l4proto udp numgen inc mod 4 0 drop\n";
+
+/// Starts the owner n1 with the program of `segment`, and two standbys with today's.
+async fn start_nodes(segment: &mut BareSegment) -> Result<()> {
+    segment.expose("web", &[ipv4(100)], segment.nodes()).await?;
     for node in ["n1", "n2", "n3"] {
         segment.start_announcer(node, &[])?;
-        await_owner(&segment, ipv4(100), "n1").await?;
+        segment.program = None;
+        await_owner(segment, ipv4(100), "n1").await?;
     }
-    let _fault = segment.damage_cable("n1", 30).await?;
-    await_note(&segment, "n1", "eth0 loses many frames").await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn loss_is_reported_with_both_ends_and_moves_nothing_also_from_0_6_0() -> Result<()> {
+    let mut older = BareSegment::with_slow_hellos(3).await?;
+    older.program = Some(released::folder("0.6.0").await?.join("kube-vip"));
+    start_nodes(&mut older).await?;
+    // It begins earlier, so that owner would have handed over when today's reports its loss.
+    let _older_fault = older.drop_frames(LOSS).await?;
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
+    start_nodes(&mut segment).await?;
+    let _fault = segment.drop_frames(LOSS).await?;
+
+    await_note(&segment, "n1", "many frames from n2, n3 to n1 are lost").await?;
     let events: Api<Event> = Api::all(segment.api.client.clone());
-    wait::answer("the move, its Event and the loss in the status", LATER, || async {
-        let nodes = carrying(&segment, ipv4(100)).await?;
-        ensure!(nodes.len() == 1 && !nodes.contains("n1"), "{nodes:?} have it");
+    wait::answer("the Event", LATER, || async {
         let warnings =
             events.list(&ListParams::default().fields("reason=PacketLoss,type=Warning")).await?;
-        let named =
-            Vec::from_iter(warnings.into_iter().filter_map(|event| event.involved_object.name));
-        ensure!(named == ["n1"], "Warnings name {named:?}");
-        let members = segment.status_of("n2").await?.members;
+        let messages = Vec::from_iter(warnings.into_iter().filter_map(|event| event.message));
         ensure!(
-            members.iter().all(|member| (member.loss_percent >= 10) == (member.node == "n1")),
-            "{members:?}"
+            !messages.is_empty() && messages.iter().all(|text| text.contains("to n1 are lost")),
+            "{messages:?}"
         );
         Ok(())
     })
-    .await
+    .await?;
+    for lab in [&mut segment, &mut older] {
+        let members = lab.status_of("n1").await?.members;
+        ensure!(
+            members.iter().filter(|member| member.loss_percent >= 10).count() == 2,
+            "{members:?}"
+        );
+        ensure_no_takeover(lab, "n2")?;
+        ensure_no_takeover(lab, "n3")?;
+    }
+
+    // What the Event advises.
+    for node in ["n3", "n1"] {
+        segment.change_node(node, &json!({"spec": {"unschedulable": true}})).await?;
+    }
+    await_owner(&segment, ipv4(100), "n2").await
 }

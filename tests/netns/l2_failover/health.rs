@@ -19,7 +19,7 @@ use tests::segment::carrying;
 pub(super) const CONTROL_PLANE: [(&str, &str); 3] =
     [("cp_enable", "true"), ("svc_enable", "false"), ("address", "198.18.0.200")];
 
-pub(super) async fn await_owner(segment: &BareSegment, address: IpAddr, node: &str) -> Result<()> {
+pub(crate) async fn await_owner(segment: &BareSegment, address: IpAddr, node: &str) -> Result<()> {
     wait::answer(&format!("{address} on {node} alone"), LATER, || async {
         let nodes = carrying(segment, address).await?;
         ensure!(nodes.len() == 1 && nodes.contains(node), "{nodes:?} have it");
@@ -28,7 +28,7 @@ pub(super) async fn await_owner(segment: &BareSegment, address: IpAddr, node: &s
     .await
 }
 
-pub(super) async fn await_note(segment: &BareSegment, node: &str, text: &str) -> Result<()> {
+pub(crate) async fn await_note(segment: &BareSegment, node: &str, text: &str) -> Result<()> {
     wait::answer(text, LATER, || async {
         let notes = segment.status_of(node).await?.notes;
         ensure!(notes.iter().any(|note| note.contains(text)), "{notes:?}");
@@ -49,6 +49,17 @@ pub(super) async fn local_server(
 
 #[tokio::test]
 async fn control_plane_address_leaves_a_server_without_etcd() -> Result<()> {
+    // Such a server passes its other checks, and holds every request for an object.
+    ensure_address_leaves(Fault::DelayRequest(LATER), "failed check of the etcd").await
+}
+
+#[tokio::test]
+async fn control_plane_address_leaves_a_server_with_expired_certificates() -> Result<()> {
+    ensure_address_leaves(Fault::Answer(401), "may have expired").await
+}
+
+/// The server of the owner gets `fault`, and the address moves. It stays when the other server gets it, too.
+async fn ensure_address_leaves(fault: Fault, note: &str) -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(2).await?;
     let (first, _first_uplink) = local_server(&segment, "n1").await?;
     let (second, _second_uplink) = local_server(&segment, "n2").await?;
@@ -65,11 +76,12 @@ async fn control_plane_address_leaves_a_server_without_etcd() -> Result<()> {
         await_owner(&segment, ipv4(200), "n1").await?;
     }
 
-    // Such a server passes its other checks, and holds every request for an object.
-    let _hits =
-        first.add(Rule::new(Fault::DelayRequest(LATER), |request| !request.resource.is_empty()));
-    await_note(&segment, "n1", "failed check of the etcd").await?;
-    await_owner(&segment, ipv4(200), "n2").await
+    for (node, proxy) in [("n1", &first), ("n2", &second)] {
+        let _hits = proxy.add(Rule::new(fault.clone(), |request| !request.resource.is_empty()));
+        await_note(&segment, node, note).await?;
+        await_owner(&segment, ipv4(200), "n2").await?;
+    }
+    Ok(())
 }
 
 pub(super) async fn await_healthy(segment: &BareSegment, node: &str) -> Result<()> {

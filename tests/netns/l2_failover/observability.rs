@@ -1,7 +1,6 @@
 //! What announcers say about themselves: who owns what is the same on all nodes and what clients see, probes tell the truth,
 //! and a burst of moves is few lines.
 
-use announcer_core::status::Status;
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeSet;
 use tests::cluster::{LATER, SOON, wait};
@@ -11,6 +10,7 @@ use tests::l2_cluster::BareSegment;
 use tests::lan::Lan;
 use tests::local::binary;
 use tests::process::{Ended, output, run};
+use types::node_status::Status;
 
 /// Services of the burst.
 const MANY: u8 = 60;

@@ -5,19 +5,20 @@ use anyhow::{Result, ensure};
 use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::time::Duration;
-use tests::cluster::SOON;
+use tests::cluster::{LATER, SOON, wait};
 use tests::e2e_hosts::{CLIENT, ipv4, ipv6};
 use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::api_uplink::Way;
+use tests::lost_nodes::nft;
 use tests::released;
-use tests::segment::answering;
 use tests::segment::echo_clients::{EchoClients, connect, round_trip};
+use tests::segment::{answering, carrying};
 use tokio::io::AsyncReadExt;
 use tokio::time::{sleep, timeout};
 
 const VIPS: [IpAddr; 2] = [ipv4(100), ipv6(100)];
 
-fn ensure_no_takeover(segment: &mut BareSegment, node: &str) -> Result<()> {
+pub(super) fn ensure_no_takeover(segment: &mut BareSegment, node: &str) -> Result<()> {
     let log = segment.announcer(node)?.lines();
     ensure!(!log.iter().any(|line| line.contains("took over VIPs")), "{log:#?}");
     Ok(())
@@ -42,18 +43,24 @@ async fn pause_of_the_owner_moves_nothing_also_beside_the_last_release() -> Resu
     ensure_no_takeover(&mut segment, "n3")
 }
 
-#[tokio::test]
-async fn control_plane_address_bears_a_pause_and_leaves_a_silent_server_with_resets() -> Result<()>
-{
-    let mut segment = BareSegment::with_slow_hellos(2).await?;
+/// Starts two healthy control planes, of which n1 is the owner.
+async fn start_control_planes(segment: &mut BareSegment) -> Result<()> {
     let port = segment.api.address().port().to_string();
     let mut settings = vec![("port", port.as_str())];
     settings.extend(CONTROL_PLANE);
     for node in ["n1", "n2"] {
         segment.start_announcer(node, &settings)?;
-        await_healthy(&segment, node).await?;
-        await_owner(&segment, ipv4(200), "n1").await?;
+        await_healthy(segment, node).await?;
+        await_owner(segment, ipv4(200), "n1").await?;
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn control_plane_address_bears_a_pause_and_leaves_a_silent_server_with_resets() -> Result<()>
+{
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
+    start_control_planes(&mut segment).await?;
     let mut to_vip = connect(&segment, CLIENT, ipv4(200)).await?;
     let mut to_node = connect(&segment, CLIENT, ipv4(11)).await?;
 
@@ -70,6 +77,54 @@ async fn control_plane_address_bears_a_pause_and_leaves_a_silent_server_with_res
     assert_eq!(end.map_err(|error| error.kind()), Err(ErrorKind::ConnectionReset));
     await_owner(&segment, ipv4(200), "n2").await?;
     round_trip(&mut to_node).await?;
+    Ok(())
+}
+
+/// Stops the process and the frames of n1 until n2 has `address`.
+async fn pause_machine_until_replaced(segment: &mut BareSegment, address: IpAddr) -> Result<()> {
+    segment.announcer("n1")?.signal("STOP").await?;
+    let silence = segment.split(&["n1"]).await?;
+    wait::answer("the address on n2", LATER, || async {
+        ensure!(carrying(segment, address).await?.contains("n2"));
+        Ok(())
+    })
+    .await?;
+    silence.mend();
+    segment.announcer("n1")?.signal("CONT").await?;
+    await_owner(segment, address, "n2").await
+}
+
+#[tokio::test]
+async fn idle_connection_outlasts_a_paused_machine_also_beside_the_last_release() -> Result<()> {
+    for successor in [None, Some(released::folder(released::LAST).await?.join("kube-vip"))] {
+        let mut segment = BareSegment::with_slow_hellos(2).await?;
+        segment.expose("web", &VIPS, segment.nodes()).await?;
+        segment.translate_like_kube_proxy(&VIPS).await?;
+        segment.start_announcer("n1", &[])?;
+        await_owner(&segment, VIPS[0], "n1").await?;
+        segment.program = successor;
+        segment.start_announcer("n2", &[])?;
+        let mut idle = connect(&segment, CLIENT, VIPS[0]).await?;
+
+        pause_machine_until_replaced(&mut segment, VIPS[0]).await?;
+        wait::answer("forwarding to n1", SOON, || async {
+            ensure!(nft(&segment, "n2", "list ruleset").await?.contains("dup to 198.18.0.11"));
+            Ok(())
+        })
+        .await?;
+        timeout(SOON, round_trip(&mut idle)).await??;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn control_plane_resets_its_clients_when_it_was_replaced_during_a_pause() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
+    start_control_planes(&mut segment).await?;
+    let mut watch = connect(&segment, CLIENT, ipv4(200)).await?;
+    pause_machine_until_replaced(&mut segment, ipv4(200)).await?;
+    let end = timeout(SOON, watch.read_u8()).await?;
+    assert_eq!(end.map_err(|error| error.kind()), Err(ErrorKind::ConnectionReset));
     Ok(())
 }
 

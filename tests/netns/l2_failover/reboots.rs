@@ -2,6 +2,7 @@
 //! the hosts' networks.
 
 use super::health::{CONTROL_PLANE, await_owner, local_server};
+use super::pauses::ensure_no_takeover;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{Api, PostParams};
@@ -14,7 +15,7 @@ use tests::l2_cluster::api_uplink::ApiUplink;
 use tests::l2_cluster::objects::NAMESPACE;
 use tests::lost_nodes::nft;
 use tests::peers::backends::serve;
-use tests::segment::carrying;
+use tests::segment::{answering, carrying};
 
 const POD_PORT: u16 = 9_000;
 const INGRESS: IpAddr = ipv4(100);
@@ -178,4 +179,54 @@ async fn control_plane_address_leaves_when_the_api_server_ends_after_kube_vip() 
     assert_eq!(carrying(&segment, address).await?, ["n1".to_owned()].into());
     drop(owners_server);
     await_takeover_by_check(&mut segment, &[address]).await
+}
+
+#[tokio::test]
+async fn address_stays_while_the_kubelet_goes_on_and_leaves_when_it_has_ended() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
+    let kubelet = serve(&segment, "n1", 10_248, "kubelet").await?;
+    let proxy = serve(&segment, "n1", 10_256, "kube-proxy").await?;
+    segment.expose("web", &[INGRESS], segment.nodes()).await?;
+    start_with_owner_n1(&mut segment, &[INGRESS]).await?;
+
+    let is_seen = |line: &str| line.contains("kube-proxy on this host is healthy").then_some(());
+    segment.announcer("n1")?.line(0, is_seen, "a check of kube-proxy", LATER).await?;
+    // An upgrade of the cluster replaces both.
+    drop(proxy);
+    end_announcer(&mut segment, "n1").await?;
+    segment.start_announcer("n1", &[])?;
+    let is_back = |line: &str| line.contains("kube-vip restarted on this node").then_some(());
+    segment.announcer("n1")?.line(0, is_back, "the end of the restart", LATER).await?;
+    segment.settled().await?;
+    ensure_no_takeover(&mut segment, "n2")?;
+
+    drop(kubelet);
+    end_announcer(&mut segment, "n1").await?;
+    ensure!(!carrying(&segment, INGRESS).await?.contains("n1"), "it was left to the kernel");
+    await_owner(&segment, INGRESS, "n2").await
+}
+
+#[tokio::test]
+async fn killed_owner_is_replaced_before_its_fence_time_is_over() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
+    let owners_pod = serve(&segment, "n1", POD_PORT, "n1").await?;
+    let _other_pod = serve(&segment, "n2", POD_PORT, "n2").await?;
+    expose_local(&segment, INGRESS, POD_PORT).await?;
+    // The fence then lasts for 10 s.
+    segment.start_announcer("n1", &[("vip_hello_interval", "1s")])?;
+    await_owner(&segment, INGRESS, "n1").await?;
+    segment.start_announcer("n2", &[])?;
+
+    segment.announcer("n1")?.kill().await?;
+    await_rounds(&segment, POD_PORT).await?;
+    ensure_no_takeover(&mut segment, "n2")?;
+    drop(owners_pod);
+    await_takeover_by_check(&mut segment, &[INGRESS]).await?;
+    wait::answer("an announcement of n2", SOON, || async {
+        ensure!(answering(&segment, INGRESS).await?.contains("n2"));
+        Ok(())
+    })
+    .await?;
+    assert_eq!(Vec::from_iter(answering(&segment, INGRESS).await?), ["n2"]);
+    Ok(())
 }

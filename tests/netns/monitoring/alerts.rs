@@ -16,6 +16,7 @@ kube_vip_announced_addresses 2
 kube_vip_bgp_prefixes_unadvertisable{peer="192.0.2.1:179"} 0
 kube_vip_bfd_session_up{peer="192.0.2.1:179"} 1
 kube_vip_cloud_failing 0
+kube_vip_packet_loss{from_node="n2"} 0
 kube_vip_cloud_addresses_unassigned 0
 kube_vip_config_file_faulty 0
 kube_vip_invalid_config_keys{key="peer-tor"} 0
@@ -46,7 +47,8 @@ kube_vip_cloud_provider_invalid_config_keys{key=\"range-global\"} 0
 const STANDBY: &str = "kube_vip_cloud_provider_leader 0";
 
 /// A gauge, its value at a fault, the alert, and the minutes that it waits.
-const FAULTS: [(&str, &str, &str, usize); 15] = [
+const FAULTS: [(&str, &str, &str, usize); 16] = [
+    ("packet_loss", "1", "PacketLoss", 5),
     ("announced_addresses", "1", "AddressNotAnnounced", 2),
     ("bgp_prefixes_unadvertisable", "1", "BgpPrefixesNotAdvertised", 10),
     ("bfd_session_up", "0", "BfdSessionDown", 10),

@@ -149,3 +149,23 @@ fn pod_monitor_selects_the_pods_of_the_manifests() -> Result<()> {
     }
     Ok(())
 }
+
+/// A chart can read only its own folder, and a link would break when the chart is copied.
+#[test]
+fn charts_have_copies_of_the_alerts_and_the_dashboard() -> Result<()> {
+    for (chart, file) in [
+        ("kube-vip", "rules.yaml"),
+        ("kube-vip", "dashboard.json"),
+        ("kube-vip-cloud-provider", "rules.yaml"),
+    ] {
+        let copy = root().join(format!("manifests/charts/{chart}/files/{file}"));
+        if std::env::var_os("UPDATE").is_some() {
+            std::fs::copy(path(file), &copy)?;
+        }
+        ensure!(
+            std::fs::read_to_string(copy)? == read(file)?,
+            "run UPDATE=1 cargo test --workspace --test netns monitoring::files"
+        );
+    }
+    Ok(())
+}

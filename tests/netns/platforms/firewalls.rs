@@ -2,7 +2,6 @@
 
 use super::shell;
 use crate::standalone::fixture::{BOTH, FRONT, Single};
-use announcer_core::balancer::LoadBalancerStatus;
 use anyhow::{Result, ensure};
 use std::net::{SocketAddr, UdpSocket};
 use tests::e2e_hosts::{authority, ipv6};
@@ -10,6 +9,7 @@ use tests::lan::netns_socket::on_host;
 use tests::peers::backends::{Session, serve};
 use tests::peers::{Peers, VIP};
 use tests::process::output;
+use types::node_status::features::LoadBalancerStatus;
 
 const WITH_LOCAL: &str =
     "backends: [{address: 198.18.0.11, port: 80}, {address: 198.18.0.12, port: 8002}]";

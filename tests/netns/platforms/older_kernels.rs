@@ -2,7 +2,6 @@
 
 use super::shell;
 use crate::standalone::fixture::{FRONT, Single};
-use announcer_core::status::Status;
 use anyhow::{Context, Result, ensure};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -18,6 +17,7 @@ use tests::peers::backends::{Session, serve};
 use tests::peers::{Peers, VIP};
 use tests::process::{Running, output, run};
 use types::limits::MAX_ADDRESSES;
+use types::node_status::Status;
 
 const VIPS: [IpAddr; 2] = [ipv4(100), ipv6(100)];
 const REST: Duration = Duration::from_secs(1);

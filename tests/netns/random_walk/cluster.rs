@@ -13,7 +13,6 @@ use serde_json::{from_value, json};
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 use std::path::{Path, PathBuf};
-use tests::api_server::Bare;
 use tests::cluster::{LATER, wait};
 use tests::e2e_hosts::NODES;
 use tests::l2_cluster::BareSegment;
@@ -60,6 +59,7 @@ pub(super) struct Options {
 }
 
 pub(super) struct Cluster {
+    _tunnel: shared::tasks::AbortOnDrop<()>,
     pub(super) objects: Objects,
     pub(super) forecast: Forecast,
     pub(super) options: Options,
@@ -111,7 +111,7 @@ impl Version {
 impl Cluster {
     /// Starts everything, without a ConfigMap and without Services.
     pub(super) async fn start(options: Options) -> Result<Self> {
-        let mut segment = BareSegment::make_around(Bare::start_own(), NODES.len()).await?;
+        let (mut segment, tunnel) = super::pod_tunnel::segment_with_tunnel().await?;
         segment.wrapper = WRAPPER.map(Into::into).into();
         if options.version == Version::Released {
             let manifests = root().join("tests/compatibility").join(released::LAST);
@@ -133,6 +133,7 @@ impl Cluster {
             earlier_lines: BTreeMap::new(),
             _servers: network::build(&mut segment, options.has_dmz_addresses).await?,
             _never_settled: segment.begin_fault().await?,
+            _tunnel: tunnel,
             segment,
         };
         cluster.create_pods().await?;
@@ -146,6 +147,7 @@ impl Cluster {
         for node in NODES {
             cluster.await_ready(node).await?;
         }
+        super::plugin::await_summaries(&cluster).await?;
         Ok(cluster)
     }
 
@@ -210,6 +212,13 @@ impl Cluster {
         let running = self.running(process)?;
         running.signal(signal).await?;
         running.ended(LATER).await.map(drop)
+    }
+
+    pub(super) async fn signal_proxies(&self, signal: &str) -> Result<()> {
+        for proxy in self.proxies.values() {
+            proxy.signal(signal).await?;
+        }
+        Ok(())
     }
 
     pub(super) fn running(&mut self, process: Process) -> Result<&mut Running> {

@@ -2,6 +2,7 @@
 
 use super::cluster::Cluster;
 use super::config::Mode;
+use super::pod_tunnel::pod_address;
 use super::promises::{Violations, traffic};
 use super::snapshot::{SeenService, Snapshot};
 use super::steps::Step;
@@ -15,7 +16,8 @@ use std::net::IpAddr;
 use tests::e2e_hosts::NODES;
 use tests::l2_cluster::objects::NAMESPACE;
 use tests::local::{ScratchFile, program};
-use tests::process::run;
+use tests::process::{output, run};
+use tests::wait::{self, LATER};
 
 /// What has happened since the promises last held.
 #[derive(Default)]
@@ -82,12 +84,11 @@ fn is_announced(snapshot: &Snapshot, address: IpAddr) -> bool {
         || RouterName::ALL.into_iter().any(|router| !snapshot.routed_to(router, address).is_empty())
 }
 
-/// Creates the Pods by which the plugin finds kube-vip. They listen on loopback, because the API
-/// server has no route to the nodes.
+/// Creates the Pods by which the plugin finds kube-vip.
 pub(super) async fn register_announcers(cluster: &Cluster) -> Result<()> {
     let pods: Api<Pod> = Api::namespaced(cluster.segment.api.client.clone(), "kube-system");
     for node in NODES {
-        let args = ["manager", "--services", "--prometheusHTTPServer=127.0.0.1:2112"];
+        let args = ["manager", "--services"];
         let pod = json!({
             "metadata": {"name": node, "labels": {"app.kubernetes.io/part-of": "kube-vip"}},
             "spec": {
@@ -96,8 +97,20 @@ pub(super) async fn register_announcers(cluster: &Cluster) -> Result<()> {
             },
         });
         pods.create(&PostParams::default(), &from_value(pod)?).await?;
-        let status = json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}});
+        let status = json!({"status": {"phase": "Running", "podIP": pod_address(node)?, "conditions": [{"type": "Ready", "status": "True"}]}});
         pods.patch_status(node, &PatchParams::default(), &Patch::Merge(status)).await?;
+    }
+    Ok(())
+}
+
+/// Waits until each node answers the API server, so that the plugin does not fall back to guessing.
+pub(super) async fn await_summaries(cluster: &Cluster) -> Result<()> {
+    for node in NODES {
+        let path = format!("/api/v1/namespaces/kube-system/pods/{node}:2112/proxy/summary");
+        wait::answer(&path, LATER, || {
+            output(cluster.segment.api.kubectl(&["get", "--raw", &path]))
+        })
+        .await?;
     }
     Ok(())
 }

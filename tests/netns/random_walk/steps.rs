@@ -2,6 +2,7 @@
 
 use super::cluster::{Cluster, Process, Version};
 use super::config::{Peer, Pool};
+use super::harmless::Harmless;
 use super::network::RouterName;
 use super::objects::{Endpoints, Families, FixedAddress, Manifest, Node, merge_patch, slice_name};
 use crate::random_walk::plugin::check_and_write;
@@ -22,7 +23,7 @@ use types::annotations::LOADBALANCER_IPS;
 /// The keys of the labels that steps give to Nodes.
 const NODE_LABELS: [&str; 2] = ["rack", "fast"];
 /// What a reload of the host's firewall does to kube-vip.
-const DELETE_TABLES: &str = "nft list tables | grep kube-vip | while read -r table; do
+pub(super) const DELETE_TABLES: &str = "nft list tables | grep kube-vip | while read -r table; do
     nft delete $table || true
   done";
 
@@ -68,6 +69,7 @@ pub(super) enum Step {
     RestartApiServer,
     /// Lets the faults last for so many seconds.
     Wait(u64),
+    Harmless(Harmless),
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -182,6 +184,7 @@ impl Step {
                 server.signal("CONT").await
             }
             Self::RestartApiServer => cluster.segment.api.restart().await,
+            Self::Harmless(event) => event.apply(cluster).await,
             Self::Wait(seconds) => {
                 sleep(Duration::from_secs(seconds)).await;
                 Ok(())

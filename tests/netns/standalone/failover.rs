@@ -89,7 +89,7 @@ async fn last_peer_serves_without_quorum_and_connections_follow_vip() -> Result<
             session.closed().await?;
         }
     }
-    let is_alone = |status: &announcer_core::status::Status| {
+    let is_alone = |status: &types::node_status::Status| {
         status.raft.as_ref().is_some_and(|raft| raft.leader.is_none())
     };
     peers.status(&owner, "a raft group without leader", is_alone).await?;

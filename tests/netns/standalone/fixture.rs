@@ -1,13 +1,13 @@
 //! A single node with one load balancer, and backends on a second node.
 
-use announcer_core::balancer::{BackendState, LoadBalancerStatus};
-use announcer_core::status::Status;
 use anyhow::{Context, Result};
 use std::net::SocketAddr;
 use tests::cluster::{SOON, wait};
 use tests::peers::backends::{Session, serve};
 use tests::peers::{Peers, VIP};
 use tests::process::Running;
+use types::node_status::Status;
+use types::node_status::features::{BackendState, LoadBalancerStatus};
 
 /// Where clients connect.
 pub(crate) const FRONT: SocketAddr = SocketAddr::new(VIP, 80);

@@ -1,7 +1,5 @@
 //! The files of docs/guides/from-haproxy.md before the servers that they are for. The load balancer runs on n1, those on n2 and n3.
 
-use announcer_core::balancer::BackendState::{self, Down, Up};
-use announcer_core::status::Status;
 use anyhow::{Context, Result, ensure};
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
@@ -18,6 +16,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
+use types::node_status::Status;
+use types::node_status::features::BackendState::{self, Down, Up};
 
 /// Returns the load balancers under this heading of the page, with the addresses of the segment.
 fn load_balancers(heading: &str) -> Result<String> {

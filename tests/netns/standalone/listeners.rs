@@ -1,7 +1,6 @@
 //! Where a load balancer listens, and which ports it leaves to others.
 
 use crate::standalone::fixture::{BOTH, FRONT, Single};
-use announcer_core::balancer::LoadBalancerStatus;
 use anyhow::{Result, ensure};
 use std::net::{SocketAddr, UdpSocket};
 use tests::cluster::{SOON, wait};
@@ -9,6 +8,7 @@ use tests::lan::netns_socket::on_host;
 use tests::peers::address_of;
 use tests::peers::backends::{Session, serve};
 use tests::process::output;
+use types::node_status::features::LoadBalancerStatus;
 
 #[tokio::test]
 async fn bind_to_vip_leaves_the_other_addresses_alone() -> Result<()> {

@@ -1,6 +1,5 @@
 //! The VIP moves only if that helps.
 
-use announcer_core::status::Status;
 use anyhow::{Result, ensure};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,6 +10,7 @@ use tests::failover::vip_owner::VipOwner;
 use tests::l2_cluster::api_uplink::ApiUplink;
 use tests::lan::netns_socket::connect;
 use tests::peers::{Peers, VIP};
+use types::node_status::Status;
 
 const ALL: [&str; 3] = ["n1", "n2", "n3"];
 

@@ -1,6 +1,5 @@
 //! Who gets the VIP, and who belongs to the raft group.
 
-use announcer_core::status::Status;
 use anyhow::{Result, ensure};
 use std::time::Duration;
 use tests::cluster::SOON;
@@ -9,6 +8,7 @@ use tests::failover::client_probes::Watch;
 use tests::failover::vip_owner::VipOwner;
 use tests::keepalived::Keepalived;
 use tests::peers::{Peers, VIP, address_of};
+use types::node_status::Status;
 
 const ALL: [&str; 3] = ["n1", "n2", "n3"];
 const REST: Duration = Duration::from_secs(3);

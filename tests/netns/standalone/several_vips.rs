@@ -1,6 +1,5 @@
 //! The list `vips`: each entry has its own owner, interface and check.
 
-use announcer_core::status::Status;
 use anyhow::{Context, Result, ensure};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -12,6 +11,7 @@ use tests::local::root;
 use tests::peers::backends::{Session, serve};
 use tests::peers::{Peers, VIP};
 use tests::process::{Running, output};
+use types::node_status::Status;
 
 const BOTH: [&str; 2] = ["n1", "n2"];
 /// An address of a subnet in which no peer has one.

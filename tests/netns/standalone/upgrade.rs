@@ -101,7 +101,7 @@ async fn roll_with_leased_address(version: &str) -> Result<()> {
     })
     .await?;
     // Each peer has to know the address before it can be handed to it.
-    let knows = |status: &announcer_core::status::Status| {
+    let knows = |status: &types::node_status::Status| {
         serde_json::to_string(status).is_ok_and(|text| text.contains(&address.to_string()))
     };
     let upgrade = owner_last(&peers, &[address]).await?;
@@ -130,6 +130,11 @@ async fn static_addresses_survive_upgrade_and_rollback_with_key() -> Result<()> 
 }
 
 #[tokio::test]
+async fn static_addresses_survive_upgrade_from_0_5_0_and_rollback_with_key() -> Result<()> {
+    roll_with_static_addresses("0.5.0").await
+}
+
+#[tokio::test]
 async fn static_addresses_survive_upgrade_from_0_4_0_and_rollback_with_key() -> Result<()> {
     roll_with_static_addresses("0.4.0").await
 }
@@ -147,6 +152,11 @@ async fn static_addresses_survive_upgrade_from_0_2_0_and_rollback_with_key() -> 
 #[tokio::test]
 async fn leased_address_survives_upgrade_and_rollback() -> Result<()> {
     roll_with_leased_address(released::LAST).await
+}
+
+#[tokio::test]
+async fn leased_address_survives_upgrade_from_0_5_0_and_rollback() -> Result<()> {
+    roll_with_leased_address("0.5.0").await
 }
 
 #[tokio::test]

@@ -7,15 +7,14 @@ use announcer_core::bgp::fsm::{
     ConnectionId, DesiredRoutes, PeerFsm, PeerInput, PreviousSpeaker, SessionSettings,
 };
 use announcer_core::bgp::routes::collect_routes;
-use announcer_core::model::bgp_peer::{
-    NextHops, PeerConfig, PeerName, PeerOptions, RouterId, UpdateSource,
-};
+use announcer_core::model::bgp_peer::{NextHops, PeerConfig, PeerName, RouterId, UpdateSource};
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::Family;
+use types::bgp::peer_options::PeerOptions;
 use types::bgp::{AsNumber, Attributes};
 
 /// Of each family, so many prefixes are wanted all the time, and as many now and then.

@@ -114,6 +114,7 @@ fn network_events(index: u8) -> Vec<NetworkEvent> {
                 prefix_len,
                 owner: AddressOwner::OtherProgram,
                 is_temporary: false,
+                is_permanent: false,
             })
         }));
     }
@@ -129,6 +130,7 @@ pub(super) fn node_object(index: usize, labels: Labels) -> kubernetes::Node {
         name: node_name(index),
         health: NodeHealth::HEALTHY,
         service_labels: BTreeMap::new(),
+        exclusion: None,
         labels,
         addresses: vec![address(0, Family::V4, 11 + index as u8)],
     }

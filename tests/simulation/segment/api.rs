@@ -2,7 +2,7 @@
 
 use super::process::ms_between;
 use super::scenario::ms;
-use super::{Preferences, Records, Run, SimEvent};
+use super::{Circumstances, Preferences, Records, Run, SimEvent};
 use announcer_core::election::Input;
 use announcer_core::model::hello::{CandidateGroups, Epoch, GroupId, GroupName};
 use announcer_core::model::interface_input::DesiredState;
@@ -69,8 +69,8 @@ impl Claim {
         }
     }
 
-    fn candidacy(&self, preferences: Preferences) -> VipGroup {
-        let preferred_nodes = match preferences {
+    fn candidacy(&self, circumstances: Circumstances) -> VipGroup {
+        let preferred_nodes = match circumstances.preferences {
             Preferences::Drawn => self.preferred_nodes.clone(),
             Preferences::Never | Preferences::Untold => BTreeSet::new(),
         };
@@ -82,7 +82,7 @@ impl Claim {
             preferred_nodes: Arc::new(preferred_nodes),
             services: BTreeSet::new(),
             role: self.role,
-            routed: false,
+            routed: circumstances.is_routed(),
         }
     }
 }
@@ -185,8 +185,8 @@ impl Run {
     /// Something that nodes are told has changed.
     pub(super) fn change(&mut self) {
         let claims = self.claims.iter().filter(|claim| claim.exists);
-        let preferences = self.circumstances.preferences;
-        let candidacies = claims.map(|claim| (claim.id, Arc::new(claim.candidacy(preferences))));
+        let candidacies =
+            claims.map(|claim| (claim.id, Arc::new(claim.candidacy(self.circumstances))));
         self.api.candidacies = Arc::new(candidacies.collect());
         self.api.version += 1;
         for who in 0..self.nodes.len() {
@@ -220,7 +220,11 @@ impl Run {
         let of_peers = claims.keys().filter(|_| self.circumstances.records == Records::Raft);
         let peer_vips = of_peers.map(|id| (*id, peer_vip)).collect();
         let wanted = DesiredState {
-            kept_groups: [].into(),
+            kept_groups: claims
+                .keys()
+                .copied()
+                .filter(|_| self.circumstances.is_routed())
+                .collect(),
             groups: claims,
             incomplete: false,
             health: NodeHealthByRole {
@@ -229,11 +233,13 @@ impl Run {
                 ..NodeHealthByRole::default()
             },
             unhealthy_nodes: BTreeMap::new(),
+            drain_targets: BTreeSet::new(),
             unserved_groups: BTreeMap::new(),
             candidate_groups: CandidateGroups::default(),
             peer_vips,
             is_single_node: alone,
             shutting_down: leaving,
+            is_node_stopping: false,
         };
         process.wanted_version = version;
         process.wanted = Some(wanted.clone());

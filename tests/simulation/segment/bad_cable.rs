@@ -1,19 +1,16 @@
-//! Invariant 10: a node whose cable loses frames finds that out, no other node blames itself, and as a standby it takes nothing.
+//! Invariant 10: a bad cable is reported for its own paths alone, and a standby behind it takes nothing.
 
 use super::Run;
 use super::network::{ALL, EVERYTHING, Fault, only};
-use super::process::Process;
 use super::scenario::{Scenario, ms};
 use crate::Violation;
-use announcer_core::health::access::{AccessMonitor, CheckResult, LOSS_SCHEDULE};
 use std::collections::BTreeSet;
-use types::kubernetes::Access;
 
 /// Seconds for which the loss lasts.
 const SECONDS: u32 = 60;
 
 impl Scenario {
-    /// A few nodes with the default interval and a gateway. Of two nodes, neither can tell whose cable is bad.
+    /// A few nodes with the default interval and a gateway.
     pub(super) fn with_three_nodes_or_more(mut self) -> Self {
         self.nodes = self.nodes.max(3);
         self.intervals = vec![ms(50)];
@@ -30,27 +27,27 @@ impl Run {
         match self.rng.between(0, 3) {
             0 => {
                 self.loss = 50 + self.rng.next() % 251;
-                let blamed = self.nodes_that_blame_themselves()?;
+                self.reported_paths()?;
                 self.expect(
-                    blamed.is_empty(),
-                    format!("{blamed:?} blame themselves for a loss that all have"),
+                    self.outcome.moves.given == moves.given,
+                    "a loss that all have causes a handover".to_owned(),
                 )
             }
             1 => {
                 self.damage_cable(owner, 300);
-                let blamed = self.nodes_that_blame_themselves()?;
+                let paths = self.reported_paths()?;
                 self.expect(
-                    blamed == [owner].into(),
-                    format!("n{owner} has the bad cable, and {blamed:?} blame themselves"),
+                    !paths.is_empty() && paths.iter().all(|ends| ends.contains(&owner)),
+                    format!("n{owner} has the bad cable, and {paths:?} are reported"),
                 )
             }
             _ => {
                 let loss = 300 + self.rng.next() % 551;
                 self.damage_cable(standby, loss);
-                let blamed = self.nodes_that_blame_themselves()?;
+                let paths = self.reported_paths()?;
                 self.expect(
-                    blamed.is_subset(&[standby].into()),
-                    format!("n{standby} has the bad cable, and {blamed:?} blame themselves"),
+                    paths.iter().all(|ends| ends.contains(&standby)),
+                    format!("n{standby} has the bad cable, and {paths:?} are reported"),
                 )?;
                 let has_stayed = self.judge.owners(0) & only(owner) != 0
                     && self.outcome.moves.silence == moves.silence;
@@ -74,28 +71,22 @@ impl Run {
         }
     }
 
-    /// Plays the time of the loss, with the check of the link quality on each node.
-    fn nodes_that_blame_themselves(&mut self) -> Result<BTreeSet<usize>, Violation> {
-        let mut monitors = vec![AccessMonitor::new(LOSS_SCHEDULE); self.scene.nodes];
-        let mut blamed = BTreeSet::new();
+    /// Plays the time of the loss, and returns sender and receiver of each path that is reported meanwhile.
+    fn reported_paths(&mut self) -> Result<BTreeSet<[usize; 2]>, Violation> {
+        let mut paths = BTreeSet::new();
         for _ in 0..SECONDS {
-            self.play(self.now + LOSS_SCHEDULE.interval)?;
-            for (who, (node, monitor)) in self.nodes.iter().zip(&mut monitors).enumerate() {
-                let is_blamed = node.process.as_ref().is_some_and(Process::has_lossy_link);
-                let result = if is_blamed {
-                    CheckResult::Failed(String::new())
-                } else {
-                    CheckResult::Passed
-                };
-                if monitor.record(&result) == Access::Lost {
-                    blamed.insert(who);
-                }
+            self.play(self.now + ms(1_000))?;
+            for (receiver, node) in self.nodes.iter().enumerate() {
+                let Some(process) = &node.process else { continue };
+                let senders = self.nodes.iter().take(self.scene.nodes).enumerate();
+                let lossy = senders.filter(|(_, other)| process.reports_loss_from(&other.name));
+                paths.extend(lossy.map(|(sender, _)| [sender, receiver]));
             }
         }
-        Ok(blamed)
+        Ok(paths)
     }
 
-    fn expect(&self, holds: bool, otherwise: String) -> Result<(), Violation> {
+    pub(super) fn expect(&self, holds: bool, otherwise: String) -> Result<(), Violation> {
         if holds { Ok(()) } else { Err(self.violation(otherwise)) }
     }
 }

@@ -23,6 +23,7 @@ const HEADER: &str = "\
 pub fn bounds_table() -> String {
     let (clean, lossy) = (reference_run(0), reference_run(HIGHEST_LOSS));
     let (any, lossy_gap) = (clean.gap(), lossy.gap());
+    let [living, lossy_living] = [any, lossy_gap].map(|gap| gap + clean.wait_for_living_kernel());
     let both = |bound: fn(&Run) -> Duration| [bound(&clean), bound(&lossy)];
     let heard = both(|run| run.overlap_at(INTERVAL, true));
     let restarting = rounded_up(lossy.overlap_restarting()) + " after a lost announcement";
@@ -36,13 +37,13 @@ pub fn bounds_table() -> String {
         ),
         (
             "process of the owner killed or stopped",
-            [clean.gap_after_fence(), lossy_gap],
+            [clean.gap_after_fence(), lossy_living],
             [clean.overlap_asked(), lossy.overlap_paused()],
         ),
         ("handover at shutdown", [clean.gap_planned(), lossy_gap], heard),
         (
             "restart of the owner's process",
-            [clean.gap_planned(), lossy_gap],
+            [clean.gap_planned(), lossy_living],
             [clean.overlap_asked(), lossy.overlap_restarting()],
         ),
         ("segment split, and joined again", [any, lossy_gap], heard),
@@ -53,17 +54,17 @@ pub fn bounds_table() -> String {
         ),
         (
             "several faults; the process of one owner is dead or stopped",
-            [any, lossy_gap],
+            [living, lossy_living],
             both(Run::overlap_paused),
         ),
         (
             "several faults; the process of one owner restarts",
-            [any, lossy_gap],
+            [living, lossy_living],
             both(Run::overlap_restarting),
         ),
         (
             "several faults; the processes of both owners restart",
-            [any, lossy_gap],
+            [living, lossy_living],
             [OVERLAP_BOTH_RESTARTING; 2],
         ),
         ("several faults; candidates hear only the router", both(Run::gap_by_lease), heard),

@@ -226,7 +226,7 @@ impl Run {
     }
 
     /// The process is asked to end, and is started again.
-    fn leave(&mut self, who: usize) {
+    pub(super) fn leave(&mut self, who: usize) {
         self.note(|| format!("FAULT n{who} leaves"));
         let life = self.life_of(who);
         let Some(process) = self.nodes.get_mut(who).and_then(|node| node.process.as_mut()) else {
@@ -242,6 +242,7 @@ impl Run {
         let (shortest, longest) = match self.circumstances.faults {
             FaultMix::Restarts => (2_100, 20_000),
             FaultMix::SlowRestart => (20_000, 29_000),
+            FaultMix::RoutedRestart => (2_100, 35_000),
             _ => (2_100, 4_000),
         };
         let delay = ms_between(&mut self.rng, shortest, longest);

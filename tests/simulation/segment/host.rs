@@ -93,6 +93,8 @@ pub(super) struct Kernel {
     pub(super) live_until: Duration,
     /// Whether it answers for a process that restarts: until another host is heard with one of the addresses.
     pub(super) left_open: bool,
+    /// From then on the same holds for a process that is silent; `None` for the fence of versions up to 0.6.0.
+    pub(super) yields_at: Option<Duration>,
 }
 
 /// An address on the interface.
@@ -144,8 +146,10 @@ impl Kernel {
     }
 
     /// Another host says that it has this address.
-    pub(super) fn hear(&mut self, ip: IpAddr) {
-        if self.left_open && self.has(ip) {
+    pub(super) fn hear(&mut self, ip: IpAddr, is_announcement: bool, clock: Duration) {
+        let yields =
+            self.left_open || is_announcement && self.yields_at.is_some_and(|at| clock >= at);
+        if yields && self.has(ip) {
             self.live_until = Duration::ZERO;
         }
     }

@@ -34,10 +34,17 @@ impl Run {
 
     pub(super) fn hash_ownership(&mut self, who: usize, revision: u64, ownership: &Ownership) {
         let Some(hasher) = &mut self.hasher else { return };
-        let Ownership { groups, settled, incomplete, shutdown, draining, healthier_nodes } =
-            ownership;
+        let Ownership {
+            groups,
+            settled,
+            incomplete,
+            shutdown,
+            draining,
+            healthier_nodes,
+            without_successor,
+        } = ownership;
         (self.now, who, revision, settled, incomplete, *shutdown as u8).hash(hasher);
-        (draining, healthier_nodes).hash(hasher);
+        (draining, healthier_nodes, without_successor).hash(hasher);
         for group in groups.values() {
             let OwnedGroup { name, epoch, since, owner_lost_at, reason, vips, announce_generation } =
                 group;

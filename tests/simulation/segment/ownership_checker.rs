@@ -344,7 +344,14 @@ impl Run {
         let now = self.now;
         let since = *self.judge.gaps.entry(claim).or_insert(now);
         let lasted = now.saturating_sub(since.max(self.judge.disturbed));
-        let bound = if self.lease_decides(claim) { self.gap_by_lease() } else { self.gap() };
+        let mut bound = if self.lease_decides(claim) { self.gap_by_lease() } else { self.gap() };
+        let has_living_kernel = self.nodes.iter().any(|node| {
+            let was_fence_open = node.kernel.live_until > node.clock(since);
+            node.is_up() && !node.runs(now) && was_fence_open
+        });
+        if has_living_kernel {
+            bound += self.wait_for_living_kernel();
+        }
         if lasted > bound {
             self.wrong(format!(
                 "nobody has answered for c{claim} for {lasted:?}, more than {bound:?}"

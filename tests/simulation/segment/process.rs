@@ -11,6 +11,7 @@ use super::vips::Announcer;
 use super::{Records, Run, SimEvent};
 use announcer_core::election::unicast::UnicastPeers;
 use announcer_core::election::{ElectionOptions, ElectionPolicy, HelloElection, Input, Output};
+use announcer_core::fence::table::recent_time;
 use announcer_core::health::access::AccessMonitor;
 use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::forwarding_advert::NodeAddresses;
@@ -24,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem::discriminant;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
-use types::kubernetes::Access;
+use types::kubernetes::{Access, NodeName};
 use types::state_machine::{StateMachine, Time};
 
 /// Frames that wait in the socket; more are lost.
@@ -35,7 +36,7 @@ const WAKES: usize = 64;
 /// A process.
 #[derive(Debug)]
 pub(super) struct Process {
-    machine: HelloElection,
+    pub(super) machine: HelloElection,
     /// Empty in a cluster.
     unicast: UnicastPeers,
     pub(super) life: u64,
@@ -87,8 +88,8 @@ impl Process {
         Time::at(clock.saturating_sub(self.born))
     }
 
-    pub(super) fn has_lossy_link(&self) -> bool {
-        self.machine.heard_members().has_lossy_link
+    pub(super) fn reports_loss_from(&self, node: &NodeName) -> bool {
+        self.machine.heard_members().lossy_nodes.contains(node)
     }
 
     /// Lets it know, when it next looks; what it has not looked at of the same kind is outdated.
@@ -264,13 +265,18 @@ impl Run {
     /// A frame reaches a host.
     pub(super) fn arrive(&mut self, to: usize, frame: &Frame) {
         let now = self.now;
+        let has_flag = self.has_yielding_fence(frame.from) && self.has_yielding_fence(to);
         let Some(node) = self.nodes.get_mut(to) else { return self.other_host_hears(to, frame) };
         if !node.is_up() {
             return;
         }
         let mac = super::network::mac_of(frame.from);
         let input = match &frame.said {
-            Said::Hello(hello) => Input::HelloReceived { hello: hello.clone(), mac },
+            Said::Hello(hello) => {
+                // Version 0.6.0 neither sends this flag nor reads it.
+                let fence_yields = hello.fence_yields && has_flag;
+                Input::HelloReceived { hello: Hello { fence_yields, ..hello.clone() }, mac }
+            }
             Said::Answer(ip, mac) => {
                 Input::NeighborReceived { ip: *ip, mac: *mac, gratuitous: false }
             }
@@ -304,7 +310,7 @@ impl Run {
         }
         if let Said::Answer(ip, _) | Said::Announcement(ip) | Said::RouterRequest(ip) = &frame.said
         {
-            node.kernel.hear(*ip);
+            node.kernel.hear(*ip, matches!(frame.said, Said::Announcement(_)), clock);
         }
         // The fence is for ARP and NDP only.
         if let Said::Ping(ip) = frame.said
@@ -374,6 +380,8 @@ impl Run {
         if hello.owned_count > 0 && node.carrier && !(leaving && node.kernel.left_open) {
             node.kernel.left_open = false;
             node.kernel.live_until = node.clock(now) + node.fence_time;
+            let yields_at = node.clock(now) + recent_time(node.fence_time);
+            node.kernel.yields_at = node.kernel.yields_at.map(|_| yields_at);
         }
         if let Some(process) = &mut node.process
             && !hello.interval.is_zero()

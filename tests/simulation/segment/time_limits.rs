@@ -3,6 +3,7 @@
 use super::Run;
 use super::api::LEASE;
 use super::scenario::ms;
+use announcer_core::election::fence_time::short_fence_time;
 use announcer_core::model::arp_budget::BUDGET_WINDOW;
 use announcer_core::model::vip_groups::RESTART_TIME;
 use announcer_core::vip::announce_schedule::PERIODIC_SPACING;
@@ -115,7 +116,7 @@ impl Run {
         let ranks = u32::try_from(self.scene.nodes).unwrap_or(u32::MAX);
         let longest = self.scene.intervals.iter().max().copied().unwrap_or_default();
         DEADLINE
-            + self.fence_time()
+            + short_fence_time(longest)
             + DEFERRAL
             + step(longest) * ranks
             + ms(1_000)
@@ -124,7 +125,13 @@ impl Run {
             + self.delivery() * 4
     }
 
-    /// The same where the Lease has to lapse first.
+    /// What that grows by while the kernel of a silent owner lives: the others wait for its whole fence time.
+    pub(super) fn wait_for_living_kernel(&self) -> Duration {
+        let longest = self.scene.intervals.iter().max().copied().unwrap_or_default();
+        self.fence_time().saturating_sub(short_fence_time(longest))
+    }
+
+    /// The gap where the Lease has to lapse first.
     pub(super) fn gap_by_lease(&self) -> Duration {
         self.gap() + LEASE
     }

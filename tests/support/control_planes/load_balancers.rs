@@ -6,10 +6,10 @@ use crate::cluster::{LATER, wait};
 use crate::e2e_hosts::{VIPS, number_of};
 use crate::failover::client_probes::Watch;
 use crate::process::{kubectl, output, run};
-use announcer_core::balancer::{BackendState, LoadBalancerStatus};
-use announcer_core::status::Status;
 use anyhow::{Context, Result, ensure};
 use tokio::process::Command;
+use types::node_status::Status;
+use types::node_status::features::{BackendState, LoadBalancerStatus};
 
 /// The status of kube-vip on `node`.
 ///
@@ -62,6 +62,11 @@ pub async fn balances(control_planes: &ControlPlanes, port: u16) -> Result<()> {
     .await?;
     drop(open);
     let paused = control_planes.break_api_server(&owner, Breakage::Paused).await?;
+    healthy(&owner, 2).await?;
+    // Without raft the address leaves the hanging server, and that move resets a request that is under way.
+    if status(&owner).await?.raft.is_none() {
+        watch.next_owner(&owner, LATER).await?;
+    }
     healthy(&watch.owner().await?, 2).await?;
     for _ in 0..6 {
         let request = kubectl(&["get", "--raw", "/readyz/ping", "--request-timeout=5s"]);

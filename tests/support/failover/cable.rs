@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use std::time::Duration;
 
 /// Nothing may move for so long before the next scenario.
-pub(crate) const REST: Duration = Duration::from_secs(2);
+pub const REST: Duration = Duration::from_secs(2);
 
 /// How a cable comes off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

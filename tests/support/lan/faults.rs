@@ -236,7 +236,10 @@ impl Lan {
     }
 
     /// Adds a table of these rules to what the bridge hands on.
-    async fn drop_frames(&self, rules: &str) -> Result<Fault> {
+    ///
+    /// # Errors
+    /// nft refuses.
+    pub async fn drop_frames(&self, rules: &str) -> Result<Fault> {
         let chain = format!("type filter hook forward priority 0\n{rules}");
         self.add_table("lan", "bridge", "forward", &chain).await
     }

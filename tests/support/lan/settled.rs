@@ -5,7 +5,6 @@ use crate::lan::Lan;
 use crate::lan::netns_socket;
 use crate::wait::{self, SOON};
 use announcer_core::model::hello::Epoch;
-use announcer_core::status::{Status, VipGroupStatus};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -15,6 +14,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use types::node_status::problem::ServiceCause;
+use types::node_status::{Status, VipGroupStatus};
 
 const DEFAULT_STATUS_PORT: u16 = 2112;
 
@@ -167,7 +168,7 @@ fn check(statuses: &[Status]) -> Result<()> {
             ensure!(interface.settled, "{node} is still in discovery on {}", interface.interface);
         }
         for service in &status.services {
-            let is_starting = service.cause.as_deref() == Some("starting");
+            let is_starting = service.cause == Some(ServiceCause::Starting);
             let why = service.why.as_deref().unwrap_or_default();
             ensure!(!is_starting, "{node} has not planned {}: {why}", service.service);
         }
@@ -193,8 +194,10 @@ fn check_group(views: &[(&Status, &VipGroupStatus)]) -> Result<()> {
     let interface = owner.interfaces.iter().find(|it| it.interface == owned.interface);
     // Without hellos a node knows only what it owns itself.
     let Some(interface) = interface.filter(|it| it.interval_seconds > 0.0) else { return Ok(()) };
-    let is_move_due =
-        interface.health == "excluded" && owned.next_health.as_deref() == Some("healthy");
+    // The control-plane address ignores an exclusion.
+    let is_move_due = !owned.group.starts_with("control-plane:")
+        && interface.health == "excluded"
+        && owned.next_health.as_deref() == Some("healthy");
     ensure!(!is_move_due, "{name} is about to hand it to {:?}", owned.next);
     for (status, group) in views.iter().filter(|(_, group)| !group.ours) {
         let node = &status.node;

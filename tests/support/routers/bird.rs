@@ -4,7 +4,7 @@ use super::path::{Path, as_path, words};
 use crate::process::{Running, run};
 use crate::scratch::ScratchFolder;
 use announcer_core::bgp::routes::family_of;
-use announcer_core::model::bgp_peer::{DEFAULT_HOLD_TIME, PeerConfig, PeerDistance, PeerName};
+use announcer_core::model::bgp_peer::{DEFAULT_HOLD_TIME, PeerConfig, PeerName};
 use anyhow::{Context, Result, ensure};
 use ipnet::IpNet;
 use std::collections::BTreeSet;
@@ -12,6 +12,7 @@ use std::fmt::Write;
 use std::net::IpAddr;
 use tokio::process::Command;
 use types::address::Family;
+use types::bgp::peer_options::PeerDistance;
 
 /// What it always needs: links.
 const DEVICE: &str = "protocol device { scan time 1; }\n";

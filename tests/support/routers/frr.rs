@@ -4,7 +4,7 @@ use super::path::{Path, as_path, words};
 use crate::process::{Running, output};
 use crate::scratch::ScratchFolder;
 use announcer_core::bgp::routes::family_of;
-use announcer_core::model::bgp_peer::{DEFAULT_HOLD_TIME, PeerConfig, PeerDistance, PeerName};
+use announcer_core::model::bgp_peer::{DEFAULT_HOLD_TIME, PeerConfig, PeerName};
 use anyhow::{Context, Result};
 use ipnet::IpNet;
 use serde_json::Value;
@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 use tokio::process::Command;
 use types::address::Family;
+use types::bgp::peer_options::PeerDistance;
 
 /// Starts zebra and `daemons`. Each takes what it understands of `config`, and says what it does not.
 ///

@@ -4,7 +4,7 @@ use super::path::Path;
 use crate::process::{Running, output};
 use crate::scratch::ScratchFolder;
 use announcer_core::bgp::routes::family_of;
-use announcer_core::model::bgp_peer::{DEFAULT_HOLD_TIME, PeerConfig, PeerDistance, PeerName};
+use announcer_core::model::bgp_peer::{DEFAULT_HOLD_TIME, PeerConfig, PeerName};
 use anyhow::{Context, Result};
 use ipnet::IpNet;
 use serde_json::{Value, json};
@@ -13,6 +13,7 @@ use tokio::process::Command;
 use types::address::Family;
 use types::bgp::AsNumber;
 use types::bgp::community::{Community, LargeCommunity};
+use types::bgp::peer_options::PeerDistance;
 
 pub(super) fn start(
     on: impl Fn(&str) -> Command,

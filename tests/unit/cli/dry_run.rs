@@ -217,3 +217,22 @@ loadBalancers: [{{port: 80, vip: web, {BACKENDS}}}]\n"
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn election_of_services_with_bgp_is_explained_until_it_is_chosen() -> Result<()> {
+    for (flags, is_explained) in [
+        ("--leaderElection", true),
+        ("--leaderElection --servicesLeaderElection=false", false),
+        ("--leaderElection --servicesLeaderElection", false),
+        ("--leaderElection --servicesElection", false),
+        ("--leaderElection=false", false),
+        ("--arp", false),
+    ] {
+        let ended =
+            dry_run(&format!("manager --services --bgp --bgppeers=192.0.2.1:65001 {flags}"), &[])
+                .await?;
+        ensure!(ended.status.success(), "{ended:?}");
+        assert_eq!(ended.stderr.contains("svc_leaderelection=false"), is_explained, "{flags}");
+    }
+    Ok(())
+}

@@ -11,6 +11,7 @@ use announcer_core::model::heard_members::HeardNodes;
 use announcer_core::model::hello::{Epoch, GroupId};
 use announcer_core::model::host_network::NetworkEvent;
 use announcer_core::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
+use announcer_core::model::proxy_readiness::ProxyHealth;
 use announcer_core::model::reserved_addresses::{NodeAddressKind, ReservedAddressEvent};
 use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::model::state::health::{HealthEvent, ServerHealth};
@@ -314,6 +315,7 @@ impl<'a> Given<'a> {
                         AddressOwner::OtherProgram
                     },
                     is_temporary: false,
+                    is_permanent: !ours,
                 }))
             }
             Fact::Announced(links) => {
@@ -327,9 +329,13 @@ impl<'a> Given<'a> {
             Fact::ApiServer(health) => {
                 Event::Health(HealthEvent::ServerHealthChanged(health.into()))
             }
-            Fact::KubeProxy(health) => {
-                Event::Health(HealthEvent::KubeProxyHealthChanged(health == KubeProxy::Healthy))
-            }
+            Fact::KubeProxy(health) => Event::Health(HealthEvent::KubeProxyHealthChanged(
+                if health == KubeProxy::Healthy {
+                    ProxyHealth::Serving
+                } else {
+                    ProxyHealth::Failing
+                },
+            )),
             Fact::ControlPlaneAddresses(vips) => Event::ControlPlaneAddressesResolved(vips),
             Fact::Leased(answers) => super::dhcp::event(answers),
             Fact::LookedUp(answers) => self.looked_up(answers),

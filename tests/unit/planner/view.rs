@@ -2,9 +2,7 @@
 
 use super::group;
 use announcer_core::bgp::named_peers::NamedPeers;
-use announcer_core::model::bgp_peer::{
-    Bfd, DEFAULT_HOLD_TIME, PeerConfig, PeerDistance, UpdateSource,
-};
+use announcer_core::model::bgp_peer::{DEFAULT_HOLD_TIME, PeerConfig, UpdateSource};
 use announcer_core::model::config::Config;
 use announcer_core::model::interface::{InterfaceName, InterfaceVip};
 use announcer_core::model::problems::{NodeError, Warnings};
@@ -16,6 +14,7 @@ use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::Arc;
+use types::bgp::peer_options::{Bfd, PeerDistance};
 use types::bgp::{Attributes, Password};
 use types::kubernetes::{Ingress, NodeHealth, Role, ServicePort};
 
@@ -60,6 +59,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         // And no owner restarts.
         restart_checks: _,
         unserved_groups: _,
+        drain_targets: _,
         // No Service of a case file may have the control-plane address.
         follows_control_plane_lease: _,
         port_mappings,
@@ -347,5 +347,8 @@ fn problem(error: &NodeError) -> String {
         NodeError::WaitingForPeers(..) => "no valid BGP peers in annotations".to_owned(),
         NodeError::WaitingForMetalPeers(_) => "no BGP peers from Equinix Metal".to_owned(),
         NodeError::CloudAssignmentFailed(vip, _) => format!("{vip} is not assigned by the cloud"),
+        NodeError::ForeignControlPlaneAddress(_, address) => {
+            format!("{}/{} is from another program", address.ip, address.prefix_len)
+        }
     }
 }

@@ -9,7 +9,7 @@ mod many;
 mod mrt;
 
 use crate::report::{Report, Table, Unit};
-use announcer_core::model::bgp_peer::{Bfd, PeerConfig, PeerName, PeerOptions};
+use announcer_core::model::bgp_peer::{PeerConfig, PeerName};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::json;
 use std::net::{IpAddr, Ipv4Addr};
@@ -21,6 +21,7 @@ use tests::l2_cluster::BareSegment;
 use tests::routers::{Program, Router, neighbor};
 use tests::stats::percentile;
 use types::bgp::AsNumber;
+use types::bgp::peer_options::{Bfd, PeerOptions};
 
 const NODE: &str = "n1";
 const ROUTERS: [&str; 3] = ["n3", "n4", "n5"];

@@ -1,7 +1,6 @@
 //! How soon the API of a cloud is asked after a takeover, in a cluster and by raft peers.
 
 use crate::report::{Report, Table, Unit};
-use announcer_core::status::Status;
 use anyhow::{Context, Result, ensure};
 use simulation::cloud::double::{API_KEY, Call, Double};
 use simulation::cloud::other_doubles::{Cloud, CloudDouble};
@@ -19,6 +18,7 @@ use tests::process::Running;
 use tests::scratch::ScratchFolder;
 use tests::stats::percentile;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use types::node_status::Status;
 
 const ROUNDS: usize = 10;
 /// No request may take as long, in milliseconds.

@@ -94,7 +94,7 @@ async fn measure(part: &str, report: &mut Report) -> Result<()> {
         "reboot" => reboot::measure(&Cluster::ready().await?, report).await,
         "dsr" => dsr::measure(&Cluster::ready().await?, report).await,
         "egress" => egress::measure(&Cluster::ready().await?, report).await,
-        "cables" | "planned" | "connections" | "faults" => {
+        "cables" | "planned" | "connections" | "faults" | "pauses" => {
             segment::measure(&Cluster::ready().await?, part, report).await
         }
         "cp-at-rest" | "cp-start" | "cp-cables" | "cp-api-servers" | "cp-rolling" => {

@@ -2,15 +2,17 @@
 //! the same node, and gets its SIGTERM in the same moment.
 
 use crate::report::{Report, Table, Unit};
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use std::net::IpAddr;
 use std::time::Duration;
-use tests::cluster::{Cluster, LATER};
+use tests::cluster::{Cluster, LATER, wait};
 use tests::e2e_hosts::{ipv4, ipv6};
+use tests::failover::cable::REST;
 use tests::failover::reboot::Ingress;
 use tests::keepalived::Keepalived;
 use tests::segment::reachability::Reach;
+use tests::segment::{carrying, curl};
 use tests::stats::{percentile, written};
 
 const REBOOTS: usize = 10;
@@ -43,7 +45,7 @@ pub(crate) async fn measure(cluster: &Cluster, report: &mut Report) -> Result<()
 /// Returns for how long our address and that of keepalived gave no page.
 async fn reboot(cluster: &Cluster, ingress: &Ingress) -> Result<[Duration; 2]> {
     let workers = ingress.await_ready().await?;
-    let [owner, _] = workers;
+    let [owner, standby] = workers;
     let mut keepalived = Keepalived::start(&cluster.bed, &workers, KEEPALIVED_ADDRESSES, "0.1")?;
     keepalived.await_all(LATER).await?;
     let address = *ingress.addresses.first().context("the Service has no address")?;
@@ -55,6 +57,12 @@ async fn reboot(cluster: &Cluster, ingress: &Ingress) -> Result<[Duration; 2]> {
     let (our_mark, their_mark) = (ours.mark(), theirs.mark());
     let (_shut_down, ()) =
         tokio::try_join!(cluster.bed.shut_down(owner), keepalived.leave(owner, LATER))?;
-    ours.gap(our_mark, LATER).await?;
+    // A handover may leave no gap at all, so only the move can be awaited.
+    wait::answer("a page from the standby", LATER, || async {
+        ensure!(carrying(&cluster.bed, address).await?.contains(standby));
+        curl(&cluster.bed, address, 80).await
+    })
+    .await?;
+    tokio::time::sleep(REST).await;
     Ok([ours.worst(our_mark), theirs.worst(their_mark)])
 }

@@ -16,6 +16,7 @@ use tests::stats::{percentile, written};
 
 mod connections;
 mod faults;
+mod pauses;
 mod planned;
 
 /// One address of each family, for our Service.
@@ -35,6 +36,7 @@ pub(crate) async fn measure(cluster: &Cluster, part: &str, report: &mut Report) 
         "planned" => planned::measure(&scene, report).await?,
         "connections" => connections::measure(&scene, report).await?,
         "faults" => faults::measure(&scene, report).await?,
+        "pauses" => pauses::measure(&scene, report).await?,
         _ => bail!("the segment has no part {part:?}"),
     }
     Ok(())

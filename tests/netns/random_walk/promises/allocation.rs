@@ -89,9 +89,17 @@ pub(in crate::random_walk) fn unmet_request(
         let has_all = asked.iter().all(|address| service.addresses.contains(address));
         if !has_all || snapshot.is_refused(service) {
             let is_possible = asked.iter().all(|address| is_available(snapshot, service, *address));
+            // Nodes announce the addresses of a Service by the rules of one pool.
+            let mixes_pools = asked.iter().any(|new| {
+                let mut kept =
+                    service.addresses.iter().filter(|old| old.is_ipv4() != new.is_ipv4());
+                kept.any(|old| snapshot.announcing_pool(*old) != snapshot.announcing_pool(*new))
+            });
             // This field replaces one address of the annotation, so a conflict of the other stays.
             let is_overruled = matches!(fixed, FixedAddress::Spec(_))
-                && (snapshot.is_refused(service) || is_told_that_fields_differ(service));
+                && (mixes_pools
+                    || snapshot.is_refused(service)
+                    || is_told_that_fields_differ(service));
             return unmet(format!("{fixed:?}"), is_possible && !has_all && !is_overruled);
         }
     }

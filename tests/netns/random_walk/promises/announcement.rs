@@ -59,7 +59,13 @@ fn check_address(
     if is_ecmp {
         group.clone_from(&users);
     }
-    let mut candidates = candidates(snapshot, &group, &rules);
+    let peers = snapshot.objects.config.peers_of(&rules);
+    let mut placement = rules.clone();
+    if rules.mode() == Mode::Bgp && has_egress && peers.is_empty() {
+        // Without any peer, no selector of one excludes a node. So there is an owner, as in layer 2.
+        placement.announce = Some(Mode::Layer2);
+    }
+    let mut candidates = candidates(snapshot, &group, &placement);
     if !users.iter().any(|user| snapshot.has_pods(user)) {
         candidates.nodes.clear();
     }
@@ -93,7 +99,6 @@ fn check_address(
         return Err(("vipHost", format!("has the owner {owner:?}, and vipHost names {host:?}")));
     }
 
-    let peers = snapshot.objects.config.peers_of(&rules);
     for router in RouterName::ALL {
         let with_session = peers.get(&router).map(|peer| snapshot.objects.selected(peer.nodes));
         let expected = &announcing & &with_session.unwrap_or_default();

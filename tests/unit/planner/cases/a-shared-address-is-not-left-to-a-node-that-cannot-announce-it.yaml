@@ -1,7 +1,7 @@
 why: >-
   The pod of `mail` is on n4, which is on this segment and has no kube-vip, so `web` keeps its route.
-  When kube-vip runs there, the address is left to it (step 2), also while it restarts (step 3). A pod
-  that terminates decides nothing (step 4).
+  When kube-vip runs there, the address is left to it (step 2), also while it restarts (step 3). After
+  30 s kube-vip has left n4 (step 4), until it is heard again. A pod that terminates decides nothing.
 config: {bgp_enable: true, bgp_peers: 198.51.100.254:65001, vip_routingtable: true}
 steps:
   - given:
@@ -28,6 +28,14 @@ steps:
       routes: {}
   - given:
       - {heard: []}
+    plan:
+      routes: {}
+  - given: []
+    seconds: 31
+    plan:
+      routes: {192.0.2.10/32: {}}
+  - given:
+      - {heard: [n4]}
     plan:
       routes: {}
   - given:

@@ -1,6 +1,6 @@
 why: >-
   Step 1: this node is the only one. Step 2: it is cordoned, and there is another one. Step 3: it is
-  NotReady. Step 4: its Node object is deleted, which says nothing against the node.
+  NotReady. Step 4: its Node object is deleted, so the machine is leaving the cluster.
 steps:
   - given:
       - {kind: Node, metadata: {name: n1}}
@@ -21,5 +21,5 @@ steps:
   - given:
       - {deleted: {kind: Node, name: n1}}
     plan:
-      health: healthy
+      health: failing
       onlyNode: false

@@ -12,8 +12,8 @@ use tests::stats::written;
 
 /// How often each breaks.
 const TIMES: usize = 3;
-/// How long nothing happens before the next one.
-const CALM: Duration = Duration::from_secs(10);
+/// Time between two failures. A stall within 30 s of another moves the address only when the server counts as down.
+const CALM: Duration = Duration::from_secs(35);
 /// How long all of them are away.
 const AWAY: Duration = Duration::from_secs(60);
 /// The goal, in milliseconds.

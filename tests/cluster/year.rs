@@ -1,0 +1,140 @@
+//! What happens to a kubeadm cluster in a year: each control plane is replaced in the order of Cluster API, then come an upgrade and new
+//! certificates. Static pods announce the API and a Service. The test prints what each step costs a client.
+
+mod client;
+
+use anyhow::{Context, Result, ensure};
+use client::Client;
+use serde_json::json;
+use std::net::IpAddr;
+use std::time::Duration;
+use tests::cluster::{SYSTEM, apply};
+use tests::control_planes::ControlPlanes;
+use tests::e2e_hosts::ipv4;
+use tests::local::ScratchFile;
+use tests::process::{kubectl, output};
+use tests::segment::echo_clients::ECHO;
+
+const SERVICE: IpAddr = ipv4(140);
+/// A client that gets no reset waits longer than this for its keepalive.
+const MAX_WATCH_SILENCE: Duration = Duration::from_secs(20);
+
+struct Year {
+    control_planes: ControlPlanes,
+    client: Client,
+    violations: Vec<String>,
+}
+
+impl Year {
+    /// Runs the `commands` of the test cluster's script, and reports what the client saw.
+    #[expect(clippy::print_stdout, reason = "the costs are the result")]
+    async fn step(&mut self, name: &str, commands: &[String]) -> Result<()> {
+        for command in commands {
+            self.control_planes
+                .cluster
+                .bed
+                .script(&Vec::from_iter(command.split(' ')))
+                .await
+                .with_context(|| name.to_owned())?;
+        }
+        let cost = self.client.await_recovery().await.with_context(|| name.to_owned())?;
+        println!("{name:<32}{cost}");
+        if cost.failed > 0 || cost.watch_silence > MAX_WATCH_SILENCE {
+            self.violations.push(format!("{name}: {cost}"));
+        }
+        Ok(())
+    }
+
+    async fn replace(&mut self, old: &str, new: &str) -> Result<()> {
+        self.step(&format!("{new} joins"), &[format!("manifest {new}"), format!("join {new}")])
+            .await?;
+        self.control_planes.settled().await?;
+        self.step(
+            &format!("{old} is drained"),
+            &[format!("exec admin kubectl drain {old} --ignore-daemonsets")],
+        )
+        .await?;
+        self.step(&format!("{old} leaves etcd"), &[format!("leave-etcd {old}")]).await?;
+        self.step(
+            &format!("the Node {old} is deleted"),
+            &[format!("exec admin kubectl delete node {old}")],
+        )
+        .await?;
+        self.step(&format!("{old} is switched off"), &[format!("wipe {old}")]).await
+    }
+
+    /// The test cluster has one version. Another variable makes kubeadm replace the static pods as a new version does.
+    async fn upgrade(&mut self, members: &[String]) -> Result<()> {
+        let config =
+            output(kubectl(&["-n", SYSTEM, "get", "configmap/kubeadm-config", "-o", "yaml"]))
+                .await?;
+        ensure!(config.contains("\"400\""), "GOGC is not set: {config}");
+        apply(ScratchFile::with(&config.replace("\"400\"", "\"300\""))?.path()).await?;
+        for node in members {
+            let upgrade = format!(
+                "exec {node} kubeadm upgrade node phase control-plane --patches /etc/kubernetes/patches"
+            );
+            let server = self.control_planes.process(node, "kube-apiserver")?;
+            self.step(&format!("kubeadm upgrades {node}"), &[upgrade]).await?;
+            ensure!(
+                self.control_planes.process(node, "kube-apiserver")? != server,
+                "kubeadm has replaced nothing"
+            );
+            self.step(&format!("kube-vip is updated on {node}"), &[format!("upgrade {node}")])
+                .await?;
+            self.control_planes.settled().await?;
+        }
+        Ok(())
+    }
+
+    async fn renew_certificates(&mut self, node: &str) -> Result<()> {
+        let commands = [
+            format!("exec {node} kubeadm certs renew all"),
+            format!("apiserver stop {node}"),
+            format!("apiserver start {node}"),
+        ];
+        self.step(&format!("{node} gets new certificates"), &commands).await?;
+        self.control_planes.settled().await
+    }
+}
+
+/// The backend is outside the cluster, so that no step takes a pod away.
+async fn create_service(backend: IpAddr) -> Result<()> {
+    let objects = json!({"apiVersion": "v1", "kind": "List", "items": [
+        {
+            "apiVersion": "v1", "kind": "Service", "metadata": {"name": "echo"},
+            "spec": {"type": "LoadBalancer", "loadBalancerIP": SERVICE, "ports": [{"port": ECHO}]},
+        },
+        {
+            "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+            "metadata": {"name": "echo", "labels": {"kubernetes.io/service-name": "echo"}},
+            "endpoints": [{"addresses": [backend]}], "ports": [{"port": ECHO}],
+        },
+    ]});
+    apply(ScratchFile::with(&objects.to_string())?.path()).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_new_connection_to_a_service_fails_in_a_year() -> Result<()> {
+    let control_planes = ControlPlanes::ready().await?;
+    let first_members = control_planes.members().await?;
+    ensure!(std::env::var_os("BED_SERVICES").is_some(), "run `make soak PART=year`");
+    create_service(client::BACKEND).await?;
+    let client = Client::start(&control_planes.cluster.bed, SERVICE)?;
+    client.await_recovery().await?;
+    let mut spare = control_planes.others().await?.pop().context("no spare machine")?;
+    let mut year = Year { control_planes, client, violations: Vec::new() };
+
+    year.step("nothing happens", &[]).await?;
+    for old in first_members {
+        year.replace(&old, &spare).await?;
+        spare = old;
+    }
+    let members = year.control_planes.members().await?;
+    year.upgrade(&members).await?;
+    for node in &members {
+        year.renew_certificates(node).await?;
+    }
+    ensure!(year.violations.is_empty(), "{:#?}", year.violations);
+    Ok(())
+}

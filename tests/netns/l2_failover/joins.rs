@@ -1,0 +1,68 @@
+//! Machines join and leave a cluster whose nodes have the exclude label, as the control planes of kubeadm do.
+
+use super::health::await_owner;
+use super::pauses::ensure_no_takeover;
+use anyhow::{Context, Result, ensure};
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{Api, DeleteParams};
+use serde_json::json;
+use std::net::IpAddr;
+use tests::cluster::{LATER, wait};
+use tests::e2e_hosts::{CLIENT, ipv4};
+use tests::l2_cluster::BareSegment;
+use tests::segment::echo_clients::EchoClients;
+use types::annotations::EXCLUDE_NODE_LABEL;
+
+const VIP: IpAddr = ipv4(100);
+
+async fn await_health(segment: &BareSegment, node: &str, expected: &str) -> Result<()> {
+    wait::answer(&format!("the health {expected} on {node}"), LATER, || async {
+        let status = segment.status_of(node).await?;
+        let health = &status.interfaces.first().context("no interface")?.health;
+        ensure!(health == expected, "{health}");
+        Ok(())
+    })
+    .await?;
+    segment.settled().await
+}
+
+#[tokio::test]
+async fn services_stay_off_machines_that_join_or_leave() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
+    let nodes: Api<Node> = Api::all(segment.api.client.clone());
+    let label = json!({"metadata": {"labels": {EXCLUDE_NODE_LABEL: ""}}});
+    segment.expose("web", &[VIP], segment.nodes()).await?;
+    segment.translate_like_kube_proxy(&[VIP]).await?;
+    segment.change_node("n2", &label).await?;
+    nodes.delete("n3", &DeleteParams::default()).await?;
+    segment.start_announcer("n1", &[])?;
+    await_owner(&segment, VIP, "n1").await?;
+    segment.start_announcer("n2", &[])?;
+    segment.start_announcer("n3", &[])?;
+    await_health(&segment, "n2", "excluded").await?;
+    await_health(&segment, "n3", "failing").await?;
+    let mut clients = EchoClients::default();
+    clients.open(&segment, CLIENT, &[VIP], 5).await?;
+
+    segment.set_cordoned("n1", true).await?;
+    await_health(&segment, "n1", "excluded").await?;
+    clients.ensure_kept("the cordon of a worker").await?;
+    ensure_no_takeover(&mut segment, "n2")?;
+
+    segment.change_node("n1", &label).await?;
+    await_owner(&segment, VIP, "n2").await?;
+    nodes.delete("n1", &DeleteParams::default()).await?;
+    await_health(&segment, "n1", "failing").await?;
+    await_owner(&segment, VIP, "n2").await?;
+    clients.ensure_kept("the removal of a control plane").await?;
+    ensure_no_takeover(&mut segment, "n3")
+}
+
+#[tokio::test]
+async fn node_with_a_wrong_name_is_healthy() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(1).await?;
+    segment.expose("web", &[VIP], segment.nodes()).await?;
+    segment.start_announcer("n1", &[("vip_nodename", "n1.example.com")])?;
+    await_owner(&segment, VIP, "n1").await?;
+    await_health(&segment, "n1", "healthy").await
+}
