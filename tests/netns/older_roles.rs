@@ -188,40 +188,80 @@ async fn await_control_plane(segment: &BareSegment) -> Result<()> {
     .await
 }
 
-async fn check_every_mode(roles: &str, control_plane_roles: &str) -> Result<()> {
-    let hybrid = format!("--arp --services --servicesElection {CONTROL_PLANE}");
-    await_control_plane(&check_layer2(roles, &hybrid).await?).await?;
-    check_bgp_and_routing_table(roles).await?;
-    let mut segment = segment_with_roles(control_plane_roles).await?;
+async fn check_services_and_control_plane(roles: &str) -> Result<()> {
+    let flags = format!("--arp --services --servicesElection {CONTROL_PLANE}");
+    await_control_plane(&check_layer2(roles, &flags).await?).await
+}
+
+async fn check_control_plane_alone(roles: &str) -> Result<()> {
+    let mut segment = segment_with_roles(roles).await?;
     start_printed(&mut segment, &format!("--arp --leaderElection {CONTROL_PLANE}")).await?;
     await_control_plane(&segment).await
 }
 
-#[tokio::test]
-async fn roles_of_every_release_serve_every_mode() -> Result<()> {
-    let mut versions = Vec::new();
-    for entry in std::fs::read_dir(root().join("tests/compatibility"))? {
-        let entry = entry?;
-        if entry.path().is_dir() {
-            let read = |file| std::fs::read_to_string(entry.path().join(file));
-            let result =
-                check_every_mode(&read("announcer.yaml")?, &read("control-plane-rbac.yaml")?).await;
-            result.with_context(|| entry.path().display().to_string())?;
-            versions.push(entry.file_name());
-        }
-    }
-    ensure!(versions.contains(&tests::released::LAST.into()), "{versions:?}");
-    Ok(())
+enum Roles {
+    Release(&'static str),
+    Original(Rights),
 }
 
-#[tokio::test]
-async fn roles_of_the_original_serve_every_mode() -> Result<()> {
-    let guides = [4, 5].map(|lines| WITH_SLICES.split_at(lines).0);
-    for rights in [WITH_ENDPOINTS, WITH_PODS, WITH_SLICES].into_iter().chain(guides) {
-        let roles = role_of_original(rights, None);
-        check_every_mode(&roles, &roles).await.with_context(|| format!("{rights:?}"))?;
+impl Roles {
+    /// Returns this `file` of a release. The original has one role for all uses.
+    fn manifest(&self, file: &str) -> Result<String> {
+        match self {
+            Self::Release(version) => {
+                let path = root().join("tests/compatibility").join(version).join(file);
+                Ok(std::fs::read_to_string(path)?)
+            }
+            Self::Original(rights) => Ok(role_of_original(rights, None)),
+        }
     }
-    Ok(())
+}
+
+/// Makes a test of each mode under each of the roles. A loop would hold the API servers of all its labs until it ends.
+macro_rules! tests_of_every_mode {
+    ($($name:ident: $roles:expr,)*) => {
+        const TESTED_ROLES: &[Roles] = &[$($roles),*];
+
+        $(mod $name {
+            use super::*;
+
+            #[tokio::test]
+            async fn serves_services_and_control_plane_in_layer_2() -> Result<()> {
+                check_services_and_control_plane(&$roles.manifest("announcer.yaml")?).await
+            }
+
+            #[tokio::test]
+            async fn serves_bgp_and_routing_table() -> Result<()> {
+                check_bgp_and_routing_table(&$roles.manifest("announcer.yaml")?).await
+            }
+
+            #[tokio::test]
+            async fn serves_control_plane_alone() -> Result<()> {
+                check_control_plane_alone(&$roles.manifest("control-plane-rbac.yaml")?).await
+            }
+        })*
+    };
+}
+
+tests_of_every_mode! {
+    release_0_1: Roles::Release("0.1.0"),
+    release_0_2: Roles::Release("0.2.0"),
+    release_0_3: Roles::Release("0.3.0"),
+    release_0_4: Roles::Release("0.4.0"),
+    release_0_5: Roles::Release("0.5.0"),
+    release_0_6: Roles::Release("0.6.0"),
+    original_with_endpoints: Roles::Original(WITH_ENDPOINTS),
+    original_with_pods: Roles::Original(WITH_PODS),
+    original_with_slices: Roles::Original(WITH_SLICES),
+    original_guide_of_2023: Roles::Original(WITH_SLICES.split_at(4).0),
+    original_guide_with_slices: Roles::Original(WITH_SLICES.split_at(5).0),
+}
+
+#[test]
+fn roles_of_the_last_release_are_tested() {
+    assert!(
+        TESTED_ROLES.iter().any(|roles| matches!(roles, Roles::Release(tests::released::LAST)))
+    );
 }
 
 #[tokio::test]
