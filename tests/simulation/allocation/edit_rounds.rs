@@ -5,7 +5,7 @@
 //! a Warning. Nothing fails here: [`super::run`] has the faults.
 
 use super::expected::{
-    addresses_in, annotated, collide, has_warning, pool_of, shown, unmet_request,
+    addresses_in, annotated, collide, has_warning, named, pool_of, shown, unmet_request,
 };
 use super::server::{Change, PoolData, Server};
 use super::user_actions::blank;
@@ -178,7 +178,8 @@ impl Cluster {
         Err(format!("the writes never end: {:?}", reconcile(&mut self.provider)))
     }
 
-    /// Writes the statuses. Of two Services on one address and port, the first keeps it.
+    /// Writes the statuses. Of two Services on one address and port, the first keeps it. If neither has it yet, nodes prefer the one
+    /// with the address in its allocation record.
     fn announce(&mut self) {
         for mut service in self.server.services().clone().into_values() {
             let mut vips = annotated(&service);
@@ -187,6 +188,17 @@ impl Cluster {
                 let has_port = |entry: &&Ingress| entry.ports == service.ports;
                 for entry in other.ingress.iter().filter(has_port) {
                     vips.retain(|vip| vip.ip() != entry.ip);
+                }
+                for vip in named(other) {
+                    let has_claim =
+                        service.has_in_status(vip) || service.has_in_allocation_record(vip);
+                    if !has_claim
+                        && collide(other, &service)
+                        && other.has_in_allocation_record(vip)
+                        && !other.was_refused(vip)
+                    {
+                        vips.remove(&vip);
+                    }
                 }
             }
             let entry = |ip| Ingress { ip, is_vip: true, ports: service.ports.clone() };
@@ -358,6 +370,10 @@ fn ignored_edit(
 fn has_ignored_key(edit: &UserEdit, before: &Service, cluster: &Cluster, plan: &Plan) -> bool {
     // Back at the key that its address was chosen for, it has had its Warning.
     if !matches!(edit, UserEdit::SharingKey(Some(_))) || was_chosen_for_a_key(before) {
+        return false;
+    }
+    // A fixed address that was never accepted is like that of a new Service, where it takes precedence over the key.
+    if !before.is_managed && !annotated(before).is_empty() {
         return false;
     }
     let Some(service) = cluster.server.services().get(&before.key) else { return false };

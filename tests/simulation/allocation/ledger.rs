@@ -4,7 +4,9 @@
 //! ports that it had then. It has it until the address is in no field that counts, or the Service is gone. A port that its
 //! user adds later is added to that, unless somebody was there before.
 
-use super::expected::{annotated, collide, is_marked, is_served, named, share_by_key, shown};
+use super::expected::{
+    addresses_in, annotated, collide, is_marked, is_served, named, share_by_key, shown,
+};
 use super::server::Server;
 use std::collections::BTreeMap;
 use types::address::{Family, Vip};
@@ -90,7 +92,9 @@ impl Ledger {
             let chosen = !shown(before).contains(&vip);
             let taking = Taking { taker: after, vip, chosen, position };
             for other in server.services().values().filter(|other| other.key != after.key) {
-                if let Some(having) = self.wrongs(server, &taking, other) {
+                if let Some(having) = self.wrongs(server, &taking, other)
+                    && !is_exchange(server, before, &taking, other)
+                {
                     return Err(format!(
                         "{} is {} {vip} at revision {}, decided at {position}, while {} {having}",
                         after.key,
@@ -146,4 +150,13 @@ impl Ledger {
             && sociable(taking.taker)
             && sociable(other)
     }
+}
+
+/// Returns whether two Services swap their addresses as their users ask. One of the two writes has to come first.
+fn is_exchange(server: &Server, before: &Service, taking: &Taking<'_>, other: &Service) -> bool {
+    let given_up = &annotated(before) - &annotated(taking.taker);
+    let asks_for_given_up =
+        |look: &Service| !addresses_in(look.load_balancer_ip.as_deref()).is_disjoint(&given_up);
+    let looks = server.looks_since(&other.key, taking.position);
+    !taking.chosen && looks.into_iter().flatten().any(asks_for_given_up)
 }
