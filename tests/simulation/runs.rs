@@ -142,7 +142,8 @@ fn allocation_with_named_pools_and_keys_never_duplicates_an_address() -> Result<
         outcome?;
         return Ok(());
     }
-    for seed in 0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / 4 {
+    let regressions = [3_928];
+    for seed in (0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / 4).chain(regressions) {
         allocation::run(seed, circumstances)?;
     }
     Ok(())
@@ -159,7 +160,8 @@ fn allocation_goes_on_beside_a_dead_webhook_and_an_operator() -> Result<()> {
     }
     // These runs are four times as long as the usual ones.
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / 10;
-    for seed in 0..runs {
+    let regressions = [4_303];
+    for seed in (0..runs).chain(regressions) {
         allocation::run(seed, circumstances)?;
     }
     Ok(())
@@ -170,7 +172,7 @@ fn allocation_follows_edits_alike_with_and_without_a_leader() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         return Ok(allocation::edit_rounds::run(seed)?);
     }
-    let regressions = [1_460, 1_944, 2_190, 2_239, 3_166, 4_733];
+    let regressions = [1_460, 1_944, 2_190, 2_239, 2_481, 2_752, 2_772, 3_017, 3_166, 4_292, 4_733];
     for seed in (0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / 4).chain(regressions) {
         allocation::edit_rounds::run(seed)?;
     }

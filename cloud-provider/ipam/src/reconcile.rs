@@ -116,11 +116,12 @@ fn apply_decision(ipam: &mut IpamState, key: &ServiceKey, decision: ServiceDecis
             addresses
         }
     };
-    let refused = refusal.is_some();
-    let is_newly_refused = refused && ipam.plan.refusals.get(key) != refusal.as_ref();
+    let is_newly_refused = refusal.is_some() && ipam.plan.refusals.get(key) != refusal.as_ref();
     ipam.set_refusal(key, refusal);
     hold_decided(ipam, key, requested_vips(&decided).collect());
-    if refused && ipam.records.get(key).is_some_and(|record| !record.in_flight.is_empty()) {
+    let has_earlier_write =
+        ipam.records.get(key).is_some_and(|record| !record.in_flight.is_empty());
+    if has_earlier_write && !ipam.plan.writes.contains_key(key) {
         // An earlier write for this version may still succeed, so its addresses stay held. The fencing update
         // ends that.
         ipam.plan_fencing_update(key);

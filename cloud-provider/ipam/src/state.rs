@@ -146,12 +146,7 @@ impl IpamState {
         match event {
             Event::ServiceUpdated(service) => self.apply_service(service),
             Event::ServiceDeleted(key) => self.remove_service(&key),
-            Event::ServicesSynced => {
-                if !std::mem::replace(&mut self.services_synced, true) && self.may_have_late_writes
-                {
-                    self.plan_fencing();
-                }
-            }
+            Event::ServicesSynced => self.mark_services_synced(),
             Event::FencingRejected(key) => self.skip_fencing(&key),
             Event::FencingExpired(key, version) => self.expire_fencing(&key, &version),
             Event::ReservedAddressesChanged(reserver, addresses) => {
@@ -257,6 +252,18 @@ impl IpamState {
         service.kind == ServiceType::LoadBalancer
             && service.load_balancer_class == self.class
             && !service.options.is_cloud_control_plane
+    }
+
+    fn mark_services_synced(&mut self) {
+        if std::mem::replace(&mut self.services_synced, true) {
+            return;
+        }
+        for key in Vec::from_iter(self.records.keys().cloned()) {
+            self.disown_lost_addresses(&key);
+        }
+        if self.may_have_late_writes {
+            self.plan_fencing();
+        }
     }
 
     fn apply_service(&mut self, service: Service) {

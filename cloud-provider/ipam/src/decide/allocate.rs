@@ -163,8 +163,11 @@ fn allocate_from(
         groups.entry(group).or_default().push(pool);
     }
     // A copy takes from the far end of the pool. The near end has the addresses of the Services that
-    // are restored after it, and each of them would take that of the next.
-    let order = match (record.is_unchecked_copy(), pools.options.order) {
+    // are restored after it, and each of them would take that of the next. One that its user is moving
+    // to another address is not being restored.
+    let is_restored = record.is_unchecked_copy()
+        && requested_vips(fixed).all(|vip| service.has_in_allocation_record(vip));
+    let order = match (is_restored, pools.options.order) {
         (false, order) => order,
         (true, SearchOrder::Ascending) => SearchOrder::Descending,
         (true, SearchOrder::Descending) => SearchOrder::Ascending,

@@ -5,7 +5,7 @@ use crate::state::free_addresses::Reserver;
 use crate::state::node_state::recorded_ports;
 use crate::state::port_ranges::PortRanges;
 use crate::state::request::{has_new_request, metallb_ips, recorded_request};
-use crate::state::service_record::{is_only_external, visible_vips};
+use crate::state::service_record::{annotated_vips, is_only_external, visible_vips};
 use crate::state::sharing_keys::{SharingGroup, sharing_key};
 use crate::state::{IpamState, Isolation};
 use std::collections::BTreeSet;
@@ -91,6 +91,25 @@ impl IpamState {
         }
         if freed {
             self.requeue_next_waiting();
+        }
+    }
+
+    /// Corrects what a new leader has read from the allocation record of the Service `key`. A refused Service keeps its last record,
+    /// although another Service may have got the address since. As on the nodes, the one that is announced keeps it.
+    pub(crate) fn disown_lost_addresses(&mut self, key: &ServiceKey) {
+        let Some(record) = self.records.get(key) else { return };
+        let service = &record.service;
+        let mut lost = Vec::new();
+        for vip in record.owned.iter().filter(|vip| !service.has_in_status(**vip)) {
+            let holders = self.in_use.holders(*vip).filter_map(|key| self.records.get(key));
+            // Between two owners, the rule for conflicts decides.
+            let mut rivals = holders.filter(|other| !other.owned.contains(vip));
+            if rivals.any(|other| stays_announced_on(&other.service, *vip, &service.ports)) {
+                lost.push(*vip);
+            }
+        }
+        if let Some(record) = self.records.get_mut(key) {
+            record.owned.retain(|vip| !lost.contains(vip));
         }
     }
 
@@ -280,4 +299,15 @@ impl IpamState {
         self.to_reconcile.extend(self.node_ports.members.keys().cloned());
         self.to_reconcile.extend(self.plan.refusals.keys().cloned());
     }
+}
+
+/// Returns whether the status of `service` has `vip` with one of `ports`, and does not just lag behind a move.
+fn stays_announced_on(service: &Service, vip: Vip, ports: &[ServicePort]) -> bool {
+    let annotated = annotated_vips(service);
+    if !annotated.is_empty() && !annotated.contains(&vip) {
+        return false;
+    }
+    let entries = service.ingress.iter().filter(|entry| entry.ip == vip.ip());
+    let announced: BTreeSet<_> = entries.flat_map(|entry| &entry.ports).collect();
+    ports.iter().any(|port| announced.contains(port))
 }

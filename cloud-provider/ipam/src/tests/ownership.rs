@@ -5,12 +5,12 @@ use crate::state::IpamState;
 use crate::state::event::Event;
 use crate::state::free_addresses::Reserver;
 use crate::tests::cluster::{
-    IpamFixture, annotated, mark_all_listed, pools_seen, port, reason, service,
+    IpamFixture, annotated, mark_all_listed, pools_seen, port, reason, replace, service,
 };
 use std::collections::BTreeSet;
 use types::address::Family;
 use types::annotations::CLEANUP_FINALIZER;
-use types::kubernetes::{FamilyPolicy, ResourceVersion, Service, ServiceKey};
+use types::kubernetes::{FamilyPolicy, Ingress, ResourceVersion, Service, ServiceKey};
 use types::reason::Reason;
 
 const POOLS: &[(&str, &str)] = &[("range-global", "10.0.0.1-10.0.0.4,2001:db8::1-2001:db8::4")];
@@ -20,6 +20,11 @@ fn managed(service: Service, version: &str) -> Service {
     let finalizers = vec![CLEANUP_FINALIZER.to_owned()];
     let version = ResourceVersion(version.to_owned());
     Service { is_managed: true, finalizers, version, uid: service.key.to_string(), ..service }
+}
+
+fn announce(service: &mut Service, address: &str) {
+    service.ingress =
+        vec![Ingress { ip: address.parse().unwrap(), is_vip: true, ports: service.ports.clone() }];
 }
 
 fn node() -> Reserver {
@@ -56,11 +61,7 @@ fn label_without_annotation_claims_no_used_address() {
 #[test]
 fn announced_service_wins_among_managed_ones() {
     let mut announced = managed(annotated("shop", "b", "10.0.0.1"), "2");
-    announced.ingress = vec![types::kubernetes::Ingress {
-        ip: "10.0.0.1".parse().unwrap(),
-        is_vip: true,
-        ports: announced.ports.clone(),
-    }];
+    announce(&mut announced, "10.0.0.1");
     let edited = managed(annotated("shop", "a", "10.0.0.1"), "1");
     let mut ipam = IpamState::new(None);
     ipam.apply(Event::ServiceUpdated(edited.clone()));
@@ -138,4 +139,51 @@ fn write_in_flight_holds_an_address_that_a_node_gets() {
     }
     fixture.settle();
     assert_eq!((fixture.addresses(&first), fixture.addresses(&second)), ("10.0.0.1", ""));
+}
+
+#[test]
+fn second_family_that_was_planned_but_never_written_is_not_held_for_ever() {
+    let mut fixture =
+        IpamFixture::with_pools(&[("range-global", "10.0.0.1-10.0.0.1,2001:db8::1-2001:db8::1")]);
+    let reserve =
+        || Event::ReservedAddressesChanged(node(), BTreeSet::from(["10.0.0.1".parse().unwrap()]));
+    let release = || Event::ReservedAddressesChanged(node(), BTreeSet::new());
+    fixture.ipam.apply(reserve());
+    let families = vec![Family::V6, Family::V4];
+    let family_policy = FamilyPolicy::PreferDualStack;
+    let key = fixture.store(Service { families, family_policy, ..service("shop", "web") });
+    fixture.settle();
+    fixture.ipam.apply(release());
+    assert!(fixture.plan().writes.contains_key(&key));
+    fixture.ipam.apply(reserve());
+    fixture.settle();
+    assert_eq!(fixture.addresses(&key), "2001:db8::1");
+    fixture.ipam.apply(release());
+    fixture.settle();
+    assert_eq!(fixture.addresses(&key), "2001:db8::1,10.0.0.1");
+}
+
+#[test]
+fn new_leader_leaves_a_replaced_service_its_address_beside_a_refused_one() {
+    let (mut fixture, a, b) = two_on_one_address();
+    fixture.settle();
+    fixture.edit(&b, |service| announce(service, "10.0.0.1"));
+    fixture.edit(&a, |service| service.ports = vec![port(80)]);
+    fixture.settle();
+    fixture.edit(&b, |replaced| replace(replaced, service("shop", "b")));
+    fixture.restart(POOLS);
+    assert_eq!(reason(&fixture.settle(), &a), Some(Reason::StaticConflict));
+    assert_eq!(fixture.addresses(&b), "10.0.0.1");
+}
+
+#[test]
+fn new_leader_refuses_nothing_while_statuses_lag_behind_a_swap() {
+    let mut fixture = IpamFixture::with_pools(POOLS);
+    let a = fixture.store(annotated("shop", "a", "10.0.0.1"));
+    let b = fixture.store(annotated("shop", "b", "10.0.0.2"));
+    fixture.settle();
+    fixture.edit(&a, |service| announce(service, "10.0.0.2"));
+    fixture.edit(&b, |service| announce(service, "10.0.0.1"));
+    fixture.restart(POOLS);
+    assert!(fixture.settle().refusals.is_empty());
 }
