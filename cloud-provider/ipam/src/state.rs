@@ -259,7 +259,7 @@ impl IpamState {
             return;
         }
         for key in Vec::from_iter(self.records.keys().cloned()) {
-            self.disown_lost_addresses(&key);
+            self.mark_lost_ports(&key);
         }
         if self.may_have_late_writes {
             self.plan_fencing();

@@ -152,11 +152,18 @@ impl Ledger {
     }
 }
 
-/// Returns whether two Services swap their addresses as their users ask. One of the two writes has to come first.
+/// Returns whether two Services swap their addresses as their users ask. One of the two writes has to come first;
+/// the final invariants find the collision if the other one never follows.
 fn is_exchange(server: &Server, before: &Service, taking: &Taking<'_>, other: &Service) -> bool {
     let given_up = &annotated(before) - &annotated(taking.taker);
-    let asks_for_given_up =
-        |look: &Service| !addresses_in(look.load_balancer_ip.as_deref()).is_disjoint(&given_up);
+    let asks_for_given_up = |look: &Service| {
+        let record = look.options.allocation_record.as_deref().unwrap_or_default();
+        let is_edited =
+            !record.contains("spec=ignored") && !look.options.by_provider.load_balancer_ip;
+        let specified = addresses_in(look.load_balancer_ip.as_deref());
+        is_edited
+            && specified.intersection(&given_up).any(|vip| vip.family() == taking.vip.family())
+    };
     let looks = server.looks_since(&other.key, taking.position);
     !taking.chosen && looks.into_iter().flatten().any(asks_for_given_up)
 }

@@ -88,7 +88,6 @@ impl IpamState {
         if record.service.is_managed {
             accepted_vips(&record.service).into_iter().for_each(|vip| record.owned.insert(vip));
         }
-        self.disown_lost_addresses(key);
     }
 }
 

@@ -95,21 +95,25 @@ impl IpamState {
     }
 
     /// Corrects what a new leader has read from the allocation record of the Service `key`. A refused Service keeps its last record,
-    /// although another Service may have got the address since. As on the nodes, the one that is announced keeps it.
-    pub(crate) fn disown_lost_addresses(&mut self, key: &ServiceKey) {
+    /// although another Service may have its address and port by now. As on the nodes, the one that is announced keeps the port.
+    pub(crate) fn mark_lost_ports(&mut self, key: &ServiceKey) {
         let Some(record) = self.records.get(key) else { return };
         let service = &record.service;
-        let mut lost = Vec::new();
+        // Nodes pass over such a Service, so their choice of another one proves nothing.
+        if service.ignored {
+            return;
+        }
+        let mut taken = BTreeSet::<ServicePort>::new();
         for vip in record.owned.iter().filter(|vip| !service.has_in_status(**vip)) {
             let holders = self.in_use.holders(*vip).filter_map(|key| self.records.get(key));
             // Between two owners, the rule for conflicts decides.
-            let mut rivals = holders.filter(|other| !other.owned.contains(vip));
-            if rivals.any(|other| stays_announced_on(&other.service, *vip, &service.ports)) {
-                lost.push(*vip);
+            for rival in holders.filter(|other| !other.owned.contains(vip)) {
+                taken.extend(announced_ports(&rival.service, *vip));
             }
         }
         if let Some(record) = self.records.get_mut(key) {
-            record.owned.retain(|vip| !lost.contains(vip));
+            let lost = record.service.ports.iter().filter(|port| taken.contains(port));
+            record.new_ports.extend(lost);
         }
     }
 
@@ -301,13 +305,12 @@ impl IpamState {
     }
 }
 
-/// Returns whether the status of `service` has `vip` with one of `ports`, and does not just lag behind a move.
-fn stays_announced_on(service: &Service, vip: Vip, ports: &[ServicePort]) -> bool {
+/// Returns the ports of `vip` in the status of `service`; none if that status only lags behind a move.
+fn announced_ports(service: &Service, vip: Vip) -> Vec<ServicePort> {
     let annotated = annotated_vips(service);
     if !annotated.is_empty() && !annotated.contains(&vip) {
-        return false;
+        return Vec::new();
     }
     let entries = service.ingress.iter().filter(|entry| entry.ip == vip.ip());
-    let announced: BTreeSet<_> = entries.flat_map(|entry| &entry.ports).collect();
-    ports.iter().any(|port| announced.contains(port))
+    entries.flat_map(|entry| &entry.ports).copied().collect()
 }

@@ -24,7 +24,7 @@ pub(crate) struct ServiceRecord {
     pub(crate) in_flight: SortedVecSet<Vip>,
     /// Addresses that it owns: no other Service can take them over.
     pub(crate) owned: SortedVecSet<Vip>,
-    /// Ports added since its addresses were confirmed. It does not own its addresses on these ports yet.
+    /// Ports added since its addresses were confirmed, or lost to another Service. It does not own its addresses on these ports yet.
     pub(crate) new_ports: Vec<ServicePort>,
     /// The owned addresses that are not in its pool any more.
     pub(crate) outside_pool: SortedVecSet<Vip>,

@@ -187,3 +187,19 @@ fn new_leader_refuses_nothing_while_statuses_lag_behind_a_swap() {
     fixture.restart(POOLS);
     assert!(fixture.settle().refusals.is_empty());
 }
+
+#[test]
+fn new_leader_leaves_an_ignored_service_its_address() {
+    let mut fixture = IpamFixture::with_pools(POOLS);
+    let owner = fixture.store(service("shop", "b"));
+    fixture.settle();
+    fixture.edit(&owner, |service| service.ignored = true);
+    let rival = fixture.store(annotated("shop", "a", "10.0.0.1"));
+    fixture.edit(&rival, |service| announce(service, "10.0.0.1"));
+    fixture.restart(POOLS);
+    let plan = fixture.settle();
+    assert_eq!(
+        (reason(&plan, &owner), reason(&plan, &rival)),
+        (None, Some(Reason::StaticConflict))
+    );
+}
