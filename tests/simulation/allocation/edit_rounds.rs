@@ -17,7 +17,7 @@ use ipam::state::event::Event;
 use ipam::state::plan::Plan;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::address::Family;
+use types::address::{Family, Vip};
 use types::allocation::{AllocationOptions, MetalLbAnnotation};
 use types::kubernetes::{
     FamilyPolicy, Ingress, Protocol, ResourceVersion, Service, ServiceKey, ServicePort,
@@ -178,8 +178,7 @@ impl Cluster {
         Err(format!("the writes never end: {:?}", reconcile(&mut self.provider)))
     }
 
-    /// Writes the statuses. Of two Services on one address and port, the first keeps it. If neither has it yet, nodes prefer the one
-    /// with the address in its allocation record.
+    /// Writes the statuses. Of two Services on one address and port, the first keeps it.
     fn announce(&mut self) {
         for mut service in self.server.services().clone().into_values() {
             let mut vips = annotated(&service);
@@ -189,17 +188,7 @@ impl Cluster {
                 for entry in other.ingress.iter().filter(has_port) {
                     vips.retain(|vip| vip.ip() != entry.ip);
                 }
-                for vip in named(other) {
-                    let has_claim =
-                        service.has_in_status(vip) || service.has_in_allocation_record(vip);
-                    if !has_claim
-                        && collide(other, &service)
-                        && other.has_in_allocation_record(vip)
-                        && !other.was_refused(vip)
-                    {
-                        vips.remove(&vip);
-                    }
-                }
+                vips.retain(|vip| !is_preferred(other, &service, *vip));
             }
             let entry = |ip| Ingress { ip, is_vip: true, ports: service.ports.clone() };
             let ingress: Vec<_> = vips.iter().map(|vip| entry(vip.ip())).collect();
@@ -209,6 +198,17 @@ impl Cluster {
             }
         }
     }
+}
+
+/// Returns whether nodes give `vip` to `other` rather than to `service`, because only its allocation record has it.
+fn is_preferred(other: &Service, service: &Service, vip: Vip) -> bool {
+    if service.has_in_status(vip) || service.has_in_allocation_record(vip) {
+        return false;
+    }
+    collide(other, service)
+        && named(other).contains(&vip)
+        && other.has_in_allocation_record(vip)
+        && !other.was_refused(vip)
 }
 
 type Edits = BTreeMap<ServiceKey, UserEdit>;
