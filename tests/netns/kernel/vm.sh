@@ -63,8 +63,6 @@ mount -t devtmpfs dev /dev
 mount -t tmpfs run /run
 for module in /modules/*; do insmod \$module; done
 ip link set lo up
-# The keepalive timers of thousands of connections expire together, and loopback drops what exceeds this queue.
-echo 100000 >/proc/sys/net/core/netdev_max_backlog
 /bin/program ${*@Q}
 echo "exit status \$?"
 poweroff -f
@@ -74,7 +72,8 @@ chmod +x "$ROOT/init"
 (cd "$ROOT" && find . | cpio --quiet -o -H newc) >"$WORK/initrd"
 
 # Emulated, also where there is /dev/kvm: inside of some virtual machines KVM starts and the guest never boots.
-timeout --foreground 300 qemu-system-x86_64 -nodefaults -no-reboot -display none -serial stdio -m 1536 -smp 2 -accel tcg \
+# Its clock counts a nanosecond for each instruction. By the real clock, a slow host cannot answer the keepalives of 20,000 connections in time.
+timeout --foreground 300 qemu-system-x86_64 -nodefaults -no-reboot -display none -serial stdio -m 1536 -accel tcg -icount shift=0 \
   -kernel "$VM_KERNEL/vmlinuz" -initrd "$WORK/initrd" \
   -append 'console=ttyS0 quiet panic=-1 mitigations=off cryptomgr.notests init_on_alloc=0 no_timer_check' </dev/null |
   tee "$WORK/output"
