@@ -255,7 +255,8 @@ run() {
       ALSO=()
       network_scenario BED_PROXY=none BED_NETWORK=cilium
       network_scenario BED_FAMILY=6
-      booted_tests booted::
+      # The kernel does not load IPVS on demand, and ipvsadm tries only /sbin/modprobe, which this machine may lack.
+      MODULES=ip_vs booted_tests booted::
       ;;
     kubernetes)
       "$BED" need

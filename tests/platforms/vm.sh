@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # vm.sh COMMAND...: boots Linux 5.10 of Debian 11 in qemu, with the files of this machine, and runs COMMAND there as root, in this folder
 # and with this environment. What it writes is gone afterwards. The machine has no network card. With SKIP_IDLE=1 its clock jumps
-# to the next timer whenever it has nothing to do.
+# to the next timer whenever it has nothing to do. MODULES names kernel modules to load first.
 set -euo pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=packaging/common.sh
@@ -55,6 +55,7 @@ INIT
 ln -s /proc/self/fd /dev/fd
 mkdir -p /lib/modules && mount --bind ${KERNEL@Q}/lib/modules /lib/modules
 type -P modprobe >/proc/sys/kernel/modprobe
+${MODULES:+modprobe --all $MODULES}
 ip link set lo up
 echo "Linux \$(uname -r)"
 cd ${PWD@Q} && ${*@Q}
