@@ -5,11 +5,16 @@ use types::address::Family;
 use types::bgp::peer_options::{BGP_PORT, PeerDistance};
 use types::pools::PeerAddress;
 
+/// The protocols kernel below export only routes of BGP, so a router in use has to keep its own.
+const HOW_TO_LOAD: &str = "\
+# Append this to bird.conf. If that is Debian's unchanged file, delete its protocols device and kernel.
+# If BIRD is in use, keep your protocols device, direct, kernel and bfd, and delete those below that you have.
+# Each protocol kernel then needs \"merge paths on;\" for ECMP, an export of these routes, and with multihop \"learn;\".";
+
 pub(super) fn lines(side: &RouterSide<'_>) -> Vec<String> {
     let mut lines = vec![
         format!("# {}", side.title()),
-"# Append this to bird.conf, and delete the protocols device and kernel that were there before.".to_owned(),
-"# To keep yours, delete those below instead, and add \"merge paths on;\" to each protocol kernel: ECMP needs it.".to_owned(),
+        HOW_TO_LOAD.to_owned(),
         "protocol device {}".to_owned(),
     ];
     // BIRD looks up the next hops of distant nodes in its own table.
