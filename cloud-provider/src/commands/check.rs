@@ -240,17 +240,14 @@ async fn read_cluster_and_installation(
 ) -> Result<ClusterSnapshot, ClusterReadError> {
     let (api, installation) = reached?;
     let mut cluster = read_cluster(&args.cluster_options, true, None).await?;
-    match announcers::read(&api, &installation, &args.cluster_options.pools).await {
-        Ok(installation) => cluster.snapshot.installation = installation,
-        Err(error) => {
-            let consequence = match args.tenant_isolation {
-                Some(_) => ", so all nodes are taken to run kube-vip",
-                None => {
-                    ", so all nodes are taken to run kube-vip, and without --tenant-isolation tenants not to be isolated"
-                }
-            };
-            cluster.notes.push(format!("cannot read the pods of kube-vip{consequence}: {error}"));
+    cluster.snapshot.installation =
+        announcers::read(&api, &installation, &args.cluster_options.pools).await;
+    if let Some(error) = installation.error_that_may_hide_announcers() {
+        let mut consequence = "all nodes are taken to run kube-vip".to_owned();
+        if args.tenant_isolation.is_none() && !cluster.snapshot.installation.tenant_isolation {
+            consequence += ", and without --tenant-isolation tenants not to be isolated";
         }
+        cluster.notes.push(format!("cannot read the pods of kube-vip, so {consequence}: {error}"));
     }
     if cluster.snapshot.services().any(|service| service.traffic_policy == TrafficPolicy::Local) {
         match announcers::read_nodes_with_pods(&cluster.client).await {

@@ -96,6 +96,15 @@ impl Installation {
         }
     }
 
+    /// Returns the error of a list that may have had kube-vip, if no other list has it.
+    pub(crate) fn error_that_may_hide_announcers(&self) -> Option<&RequestError> {
+        let has_pod = self.pods.iter().any(|pod| pod.container.is_announcer);
+        if has_pod || self.templates.iter().any(|template| template.container.is_announcer) {
+            return None;
+        }
+        self.pods_error.as_ref().or(self.templates_error.as_ref())
+    }
+
     /// Returns the templates of the cloud provider.
     ///
     /// # Errors
@@ -140,7 +149,9 @@ impl Installation {
         let announcers = self.pods.iter().filter(|pod| pod.container.is_announcer);
         let mut trusted = BTreeSet::from_iter(announcers.map(|pod| pod.key.namespace.to_string()));
         trusted.insert(SYSTEM_NAMESPACE.to_owned());
-        let in_trusted = self.pods.iter().filter(|pod| trusted.contains(&*pod.key.namespace));
+        // A deleted pod can stay for ever on a lost node, long after its program was installed elsewhere.
+        let running = self.pods.iter().filter(|pod| !pod.is_deleted);
+        let in_trusted = running.filter(|pod| trusted.contains(&*pod.key.namespace));
         let mut programs = BTreeSet::from_iter(in_trusted.map(|pod| pod.container.is_announcer));
         // Only a running program hides a running one.
         self.pods.retain(|pod| {
@@ -148,7 +159,7 @@ impl Installation {
         });
         let in_trusted = self.templates.iter().filter(|it| trusted.contains(&it.namespace));
         programs.extend(in_trusted.map(|it| it.container.is_announcer));
-        // These stay, because the user may name the ConfigMap of a second provider.
+        // Templates are only marked, not dropped: the user may name the ConfigMap of a second provider.
         for template in &mut self.templates {
             template.is_lookalike = !trusted.contains(&template.namespace)
                 && programs.contains(&template.container.is_announcer);
@@ -181,4 +192,42 @@ async fn list_templates(api: &Api) -> (Vec<Template>, Option<RequestError>) {
     let mut names = BTreeSet::new();
     templates.retain(|template| names.insert(template.to_string()));
     (templates, first_error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{from_value, json};
+
+    fn provider_pod(metadata: &Value) -> Pod {
+        let containers = [json!({"name": "it", "image": "kube-vip-cloud-provider:v1"})];
+        let object = json!({"metadata": metadata, "spec": {"containers": containers}});
+        Pod::new(from_value(object).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn only_a_pod_that_is_not_deleted_hides_one_of_another_namespace() {
+        for (deleted_at, expected) in [(None, "kube-system"), (Some("2026-01-01T00:00:00Z"), "lb")]
+        {
+            let pods = vec![
+                provider_pod(
+                    &json!({"namespace": "kube-system", "name": "a", "deletionTimestamp": deleted_at}),
+                ),
+                provider_pod(&json!({"namespace": "lb", "name": "b"})),
+            ];
+            let workloads =
+                Installation::of_objects(pods, Vec::new()).workloads(|_| false).unwrap();
+            let pods = workloads.iter().flat_map(|workload| &workload.pods);
+            assert_eq!(Vec::from_iter(pods.map(|pod| &*pod.key.namespace)), [expected]);
+        }
+    }
+
+    #[test]
+    fn pod_of_the_provider_does_not_hide_a_list_that_has_failed() {
+        let pods = vec![provider_pod(&json!({"namespace": "kube-system", "name": "a"}))];
+        let mut installation = Installation::of_objects(pods, Vec::new());
+        assert!(installation.error_that_may_hide_announcers().is_none());
+        installation.pods_error = Some(RequestError::Failed("timed out".to_owned()));
+        assert!(installation.error_that_may_hide_announcers().is_some());
+    }
 }

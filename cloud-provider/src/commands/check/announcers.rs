@@ -1,6 +1,6 @@
 //! Reads the settings that decide whether an address is announced, and the nodes that kube-vip runs on.
 
-use crate::commands::api::{Api, RequestError};
+use crate::commands::api::Api;
 use crate::commands::containers::ProgramContainer;
 use crate::commands::installation::Installation;
 use crate::commands::installation::pods::{Pod, Workload};
@@ -26,12 +26,9 @@ pub(super) async fn read(
     api: &Api,
     installation: &Installation,
     pools: &ObjectKey,
-) -> Result<snapshot::Installation, RequestError> {
+) -> snapshot::Installation {
     // A node that is down or in a rollout will run kube-vip again.
-    let mut workloads = match installation.workloads(|_| true) {
-        Err(error) if installation.templates.is_empty() => return Err(error),
-        listed => listed.unwrap_or_default(),
-    };
+    let mut workloads = installation.workloads(|_| true).unwrap_or_default();
     futures::stream::iter(workloads.iter_mut().filter(|workload| workload.services.is_some()))
         .for_each_concurrent(CONCURRENT_WORKLOADS, async |workload| {
             if let Some(summary) = ask_any(api, &workload.pods).await {
@@ -39,7 +36,7 @@ pub(super) async fn read(
             }
         })
         .await;
-    Ok(settings_of(installation, &workloads, pools))
+    settings_of(installation, &workloads, pools)
 }
 
 fn settings_of(

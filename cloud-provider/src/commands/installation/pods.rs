@@ -103,7 +103,7 @@ pub struct Pod {
     workload: String,
     service_account: String,
     created: String,
-    is_deleted: bool,
+    pub(super) is_deleted: bool,
 }
 
 impl Pod {
