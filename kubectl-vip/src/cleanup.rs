@@ -19,6 +19,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use shared::cli::print_stderr;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::net::IpAddr;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -52,14 +53,30 @@ struct Cleanup {
     errors: Vec<String>,
 }
 
+/// A workload that writes to Services.
+struct Running {
+    name: String,
+    may_have_control_plane: bool,
+}
+
+impl fmt::Display for Running {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)?;
+        if self.may_have_control_plane {
+            f.write_str(", which may also hold the control-plane address")?;
+        }
+        Ok(())
+    }
+}
+
 pub(crate) async fn run(args: &Args<'_>, dry_run: bool) -> Result<ExitCode, String> {
     let api = args.connect().await?;
     let (_, running) = find_programs(&api).await?;
-    Ok(clean(&api, running, dry_run).await?.print(args))
+    Ok(clean(&api, &running, dry_run).await?.print(args))
 }
 
-/// Returns the installation, and the descriptions of its workloads that write to Services.
-async fn find_programs(api: &Api) -> Result<(Installation, Vec<String>), String> {
+/// Returns the installation, and its workloads that write to Services.
+async fn find_programs(api: &Api) -> Result<(Installation, Vec<Running>), String> {
     let installation = Installation::discover(api, Search::Complete).await;
     if let Some(error) = &installation.pods_error {
         return Err(format!("cannot list the pods of kube-vip: {error}"));
@@ -70,7 +87,8 @@ async fn find_programs(api: &Api) -> Result<(Installation, Vec<String>), String>
     Ok((installation, running))
 }
 
-async fn clean(api: &Api, running: Vec<String>, dry_run: bool) -> Result<Cleanup, String> {
+async fn clean(api: &Api, running: &[Running], dry_run: bool) -> Result<Cleanup, String> {
+    let running = running.iter().map(ToString::to_string).collect();
     let mut cleanup = Cleanup { dry_run, running, stays: &STAYS, ..Cleanup::default() };
     if !dry_run && !cleanup.running.is_empty() {
         return Err(format!(
@@ -116,12 +134,12 @@ async fn clean(api: &Api, running: Vec<String>, dry_run: bool) -> Result<Cleanup
     Ok(cleanup)
 }
 
-/// Describes the workloads that write to Services. One for the control plane alone may go on running.
-async fn running_workloads(api: &Api, workloads: Vec<Workload>) -> Vec<String> {
+/// Returns the workloads that write to Services. One for the control plane alone may go on running.
+async fn running_workloads(api: &Api, workloads: Vec<Workload>) -> Vec<Running> {
     let mut running = Vec::new();
     for workload in workloads {
         if !workload.container.is_announcer {
-            running.push(workload.name);
+            running.push(Running { name: workload.name, may_have_control_plane: false });
             continue;
         }
         let mut summary: Option<NodeSummary> = None;
@@ -132,18 +150,14 @@ async fn running_workloads(api: &Api, workloads: Vec<Workload>) -> Vec<String> {
             summary = api.ask_pod(&pod.key, port, "summary").await.ok();
         }
         // In doubt the control-plane address must not go.
-        let may_have_control_plane =
-            workload.container.switch("controlplane", "cp_enable") != Some(false);
-        let (services, has_control_plane) = match summary {
+        let by_settings = workload.container.switch("controlplane", "cp_enable") != Some(false);
+        let (services, may_have_control_plane) = match summary {
             Some(summary) => (summary.services, summary.control_plane),
-            None => (workload.services, may_have_control_plane),
+            None => (workload.services, by_settings),
         };
-        if services.is_none() {
-            continue;
+        if services.is_some() {
+            running.push(Running { name: workload.name, may_have_control_plane });
         }
-        let remark =
-            if has_control_plane { ", which may also hold the control-plane address" } else { "" };
-        running.push(workload.name + remark);
     }
     running
 }

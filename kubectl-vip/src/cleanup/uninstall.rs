@@ -1,6 +1,6 @@
 //! `kubectl vip uninstall`: removes the objects of manifests/, and cleans the Services. Each step can be repeated.
 
-use super::{clean, find_programs};
+use super::{Running, clean, find_programs};
 use crate::args::Args;
 use crate::output::{Report, line};
 use cloud_provider::commands::api::{Api, Objects, RequestError, all_objects, objects_in};
@@ -33,8 +33,8 @@ pub(crate) async fn run(args: &Args<'_>, is_confirmed: bool) -> Result<ExitCode,
             "nothing was changed, because the workloads cannot be listed: {error}"
         ));
     }
-    let mut others = running.clone();
-    others.retain(|name| name != ANNOUNCER_WORKLOAD && name != PROVIDER_WORKLOAD);
+    let others = running.iter().filter(|workload| !is_removed_here(workload));
+    let others = Vec::from_iter(others.map(ToString::to_string));
     if !others.is_empty() {
         return Err(format!(
             "nothing was changed, because this command does not remove {}. docs/guides/install.md#uninstall says what to do first",
@@ -52,7 +52,7 @@ pub(crate) async fn run(args: &Args<'_>, is_confirmed: bool) -> Result<ExitCode,
     if let Some(context) = &args.kubeconfigs.context {
         say(&format!("Context: {context}"));
     }
-    let mut affected = clean(&api, running, true).await?.services;
+    let mut affected = clean(&api, &running, true).await?.services;
     affected.retain(|_, addresses| !addresses.is_empty());
     say("These Services will become unreachable from outside the cluster:");
     for (service, addresses) in &affected {
@@ -70,17 +70,24 @@ pub(crate) async fn run(args: &Args<'_>, is_confirmed: bool) -> Result<ExitCode,
     stop_programs(&api, workloads).await.map_err(|error| again(error.to_string()))?;
     delete_accounts(&api).await.map_err(|error| again(error.to_string()))?;
     let (_, running) = find_programs(&api).await.map_err(again)?;
-    let status = clean(&api, running, false).await.map_err(again)?.print(args);
+    let status = clean(&api, &running, false).await.map_err(again)?.print(args);
     say("The ConfigMap kubevip stays. The nodes drop the addresses within two minutes.");
     Ok(status)
 }
 
+/// Returns whether `workload` is one of manifests/, and the control-plane address does not depend on it.
+fn is_removed_here(workload: &Running) -> bool {
+    let is_of_manifests = [ANNOUNCER_WORKLOAD, PROVIDER_WORKLOAD].contains(&&*workload.name);
+    is_of_manifests && !workload.may_have_control_plane
+}
+
 /// The original prints its DaemonSet for the control plane with the name of ours for Services. `None`
 /// if there is no such DaemonSet.
-fn may_hold_control_plane(installation: &Installation, running: &[String]) -> Option<bool> {
+fn may_hold_control_plane(installation: &Installation, running: &[Running]) -> Option<bool> {
     let template = installation.templates.iter().find(|it| it.to_string() == ANNOUNCER_WORKLOAD)?;
-    // A running workload is listed by its name alone only if it has no control-plane address.
-    let serves_only_services = running.iter().any(|name| name == ANNOUNCER_WORKLOAD);
+    let serves_only_services = running
+        .iter()
+        .any(|workload| workload.name == ANNOUNCER_WORKLOAD && !workload.may_have_control_plane);
     Some(
         !serves_only_services
             && template.container.switch("controlplane", "cp_enable") != Some(false),
