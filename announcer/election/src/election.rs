@@ -750,14 +750,15 @@ struct OwnerState {
     all_installed: bool,
     /// Incremented when all addresses have to be announced again.
     announce_generation: u32,
-    /// They have to be when the next address is found free.
+    /// Whether to announce all addresses again when the next one is found free.
     announces_when_free: bool,
     /// Epoch of the last release by another member.
     last_release_epoch: Epoch,
     handover: Option<Handover>,
     /// Earliest time of the next handover attempt.
     next_handover_at: Time,
-    /// Set if the previous owner had an unresponsive API server: the last time that either had one (E43).
+    /// When the API server of this owner, or of the previous one, last stalled. Set only if the previous
+    /// owner handed over because of a stall (E43).
     last_stall_at: Option<Time>,
     /// Until then a candidate that does not accept may not have seen the group yet (E59).
     repeats_offers_until: Time,

@@ -201,7 +201,7 @@ fn nodes_in_subnet(
         if **node == config.node || cluster.is_heard(node) {
             return false;
         }
-        // The Lease of a removed node stays, and must not delay a failover.
+        // The Lease of a removed node can outlast its Node, and must not delay a failover.
         is_neighbor(node) || (is_on_this_segment && cluster.is_unknown_node(node))
     });
     if are_all_silent || !cluster.subnets.is_live(subnet, scope) {

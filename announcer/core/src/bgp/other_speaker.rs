@@ -29,7 +29,8 @@ pub fn is_to_router(socket: &TcpSocket, source: IpAddr, router: SocketAddr) -> b
     is_bgp && socket.local.ip() == source && socket.remote.ip() == router.ip()
 }
 
-/// Returns whether a connection to the router has lasted from the list `before` to that `after` the [`ANSWER_TIME`], and both ends have spoken.
+/// Returns whether a connection to the router is in both lists, which were taken [`ANSWER_TIME`] apart,
+/// and has carried data in both directions.
 #[must_use]
 pub fn has_session(before: &[TcpSocket], after: &[TcpSocket]) -> bool {
     let mut spoken = after.iter().filter(|socket| socket.exchanged_bytes >= MIN_OPEN_LENGTH);

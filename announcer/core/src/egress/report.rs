@@ -22,7 +22,7 @@ use types::reason::Reason;
 pub enum Problem {
     /// RBAC does not allow listing pods.
     PodsForbidden,
-    /// These addresses in its EndpointSlices are of no pod that it may have.
+    /// These addresses in the Service's EndpointSlices belong to no pod of its namespace on that node.
     NoPods(String, NodeName),
     /// These pods are those of an older Service.
     Taken(String, ServiceKey),

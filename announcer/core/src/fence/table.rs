@@ -191,7 +191,8 @@ pub fn hold_open_batch(name: &TableName, duration: Duration) -> Batch {
     Batch::new(TableFamily::Netdev, name.table()).add_elements(&LIVE_SET, &zero, Some(duration))
 }
 
-/// The same for a fence that may be open; see [`add_addresses`]. No other host closes it meanwhile.
+/// Opens the fence for `duration`, also if it is open already: its elements are deleted and added again, as in
+/// [`add_addresses`]. No other host closes the fence meanwhile.
 #[must_use]
 pub fn reopen_batch(name: &TableName, layout: &Layout, duration: Duration) -> Batch {
     let zero = [Element(vec![0; 4])];

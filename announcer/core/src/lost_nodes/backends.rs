@@ -192,7 +192,11 @@ impl Controllers {
             }
         }
         if is_in_host_network {
-            self.problems.push(NodeProblem::with_remedy(ProblemKind::LostBackends, format!("the controller {key} runs in the host's network, where its connections look like those of all other programs"), "run it without hostNetwork"));
+            let cause = format!(
+                "the controller {key} runs in the host's network, where its connections look like those of all other programs"
+            );
+            let remedy = "run it without hostNetwork";
+            self.problems.push(NodeProblem::with_remedy(ProblemKind::LostBackends, cause, remedy));
         }
     }
 }

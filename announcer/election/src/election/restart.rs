@@ -8,8 +8,8 @@
 //! ```
 //!
 //! Other members keep asking the kernel of the silent owner, as after any silence, so a node that is lost meanwhile is
-//! replaced. So is one that no longer serves, as during a reboot (`restart_check`). A new process says nothing before it knows what it owns: its first hello would end what the hellos of the old one
-//! promised.
+//! replaced. So is one that no longer serves, as during a reboot (`restart_check`). A new process says nothing
+//! before it knows what it owns: its first hello would end what the hellos of the old one promised.
 
 use crate::election::members::Member;
 use crate::election::ranking::{RankKey, Ranking};

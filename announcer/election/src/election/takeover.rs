@@ -213,7 +213,8 @@ impl HelloElection {
             return false;
         }
         let is_heard_by_other = others().any(|member| member.received_at >= owner.suspect_at());
-        // Otherwise all of them may have been lost with the owner. Then other hosts answer at once, each time they are asked.
+        // If no other member was heard, all may have been lost with the owner, or this node loses frames.
+        // So wait for a second round of probes: over a good cable, the witnesses answer every round.
         let has_asked_again =
             ranking.now >= owner.silent_at() + self.options.interval * UNCONFIRMED_INTERVALS;
         is_heard_by_other

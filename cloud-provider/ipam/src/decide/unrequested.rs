@@ -229,7 +229,7 @@ fn verdict_of_nodes(service: &Service, vip: Vip) -> Verdict {
         (Some(Reason::AddressTaken), false) => {
             Verdict::Fails(format!("the nodes refuse it ({})", Reason::AddressTaken))
         }
-        // The condition has only one reason, and these come before `OutsideSubnets`.
+        // The condition shows only one reason, and each of these three would hide `OutsideSubnets`.
         (Some(Reason::UpdateUndone | Reason::MissingRights | Reason::AddressConflict), _) => {
             Verdict::Unknown
         }

@@ -41,7 +41,7 @@ pub(crate) struct AllocationRecord {
 /// Whether a user asks for addresses that the provider has written, too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum UserRequest {
-    /// Only one of the two has written them, or the record is from before 0.7.0.
+    /// Only the user or only the provider has written the addresses, or the record is from before 0.7.0.
     #[default]
     Unrecorded,
     /// The provider's field will stay behind when the user's is removed.

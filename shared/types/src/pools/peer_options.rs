@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use std::num::NonZeroU8;
 use std::time::Duration;
 
-/// Their names. Case, hyphens and underscores make no difference.
+/// The names of the options that flags and the ConfigMap share. Case, hyphens and underscores make no difference.
 pub const PEER_OPTIONS: [&str; 14] = [
     "as",
     "port",
