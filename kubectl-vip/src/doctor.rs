@@ -155,12 +155,14 @@ impl Findings {
         let mut nodes = BTreeSet::new();
         for (node, findings) in examinations {
             for finding in findings.unwrap_or_else(|why| vec![not_examined(&why)]) {
+                // Older versions give no addresses, and their findings have to merge with equal ones.
+                let finding = DoctorFinding { addresses: None, ..finding };
                 merged.entry(finding).or_default().insert(node.clone());
             }
             nodes.insert(node);
         }
         let findings = merged.into_iter().map(|(finding, nodes)| {
-            let DoctorFinding { level, check, message, effect, remedy } = finding;
+            let DoctorFinding { level, check, message, effect, remedy, .. } = finding;
             let level = match level.as_str() {
                 "ok" => Level::Ok,
                 "fails" => Level::Fails,
@@ -243,7 +245,7 @@ mod tests {
 
     fn finding(level: &str, check: &str, message: &str, remedy: &str) -> DoctorFinding {
         let [level, check, message, remedy] = [level, check, message, remedy].map(str::to_owned);
-        DoctorFinding { level, check, message, remedy, effect: String::new() }
+        DoctorFinding { level, check, message, remedy, ..DoctorFinding::default() }
     }
 
     fn examined(node: &str) -> Examination {

@@ -11,7 +11,7 @@ use cloud_provider::commands::installation::pods::Workload;
 use futures::future::join_all;
 use serde::Serialize;
 use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -99,14 +99,8 @@ async fn ask_doctor(
     let findings = examine(args, pod).await;
     let mut findings =
         findings.map_err(|why| format!("cannot run doctor on {}: {why}", pod.node))?;
-    findings
-        .retain(|finding| finding.level != "ok" && names_any(&finding.message, &chain.addresses));
+    findings.retain(|finding| finding.is_fault_of(&chain.addresses));
     Ok(findings)
-}
-
-fn names_any(text: &str, addresses: &[IpAddr]) -> bool {
-    let mut words = text.split([' ', ',', ';']);
-    words.any(|word| word.parse().is_ok_and(|address| addresses.contains(&address)))
 }
 
 async fn connect(address: SocketAddr) -> Connection {

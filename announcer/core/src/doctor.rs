@@ -23,6 +23,7 @@ use crate::model::hello::Sender;
 use crate::model::interface::InterfaceName;
 use crate::planner::{Plan, Planner, plan};
 use serde::Serialize;
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -226,12 +227,21 @@ pub struct Finding {
     /// What to do; empty if nothing is wrong.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub remedy: String,
+    /// The VIPs that a fault is about, by which `kubectl vip explain` selects the findings of a Service.
+    pub addresses: Vec<IpAddr>,
 }
 
 impl Finding {
     fn ok(check: &'static str, message: impl Into<String>) -> Self {
         let (effect, remedy) = (String::new(), String::new());
-        Self { level: Level::Ok, check, message: message.into(), effect, remedy }
+        Self {
+            level: Level::Ok,
+            check,
+            message: message.into(),
+            effect,
+            remedy,
+            addresses: Vec::new(),
+        }
     }
 
     fn fails(
@@ -241,7 +251,7 @@ impl Finding {
         remedy: impl Into<String>,
     ) -> Self {
         let (message, effect, remedy) = (message.into(), effect.into(), remedy.into());
-        Self { level: Level::Fails, check, message, effect, remedy }
+        Self { level: Level::Fails, check, message, effect, remedy, addresses: Vec::new() }
     }
 
     fn warning(
@@ -251,6 +261,10 @@ impl Finding {
         remedy: impl Into<String>,
     ) -> Self {
         Self { level: Level::Warning, ..Self::fails(check, message, effect, remedy) }
+    }
+
+    fn about(self, vips: &[impl Borrow<Vip>]) -> Self {
+        Self { addresses: vips.iter().map(|vip| vip.borrow().ip()).collect(), ..self }
     }
 }
 

@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use types::address::{AddressRequest, AddressSource};
 use types::annotations::FIELD_MANAGER;
 use types::kubernetes::{Protocol, Service};
+use types::node_status::sentences::addresses_in;
 
 /// A Service of any type.
 #[derive(Debug, Clone)]
@@ -31,6 +32,16 @@ pub(crate) struct DoctorFinding {
     pub(crate) message: String,
     pub(crate) effect: String,
     pub(crate) remedy: String,
+    /// `None` up to 0.6.0.
+    pub(crate) addresses: Option<Vec<IpAddr>>,
+}
+
+impl DoctorFinding {
+    /// Returns whether this is a fault of one of `addresses`.
+    pub(crate) fn is_fault_of(&self, addresses: &[IpAddr]) -> bool {
+        let own = self.addresses.clone().unwrap_or_else(|| addresses_in(&self.message));
+        self.level != "ok" && own.iter().any(|address| addresses.contains(address))
+    }
 }
 
 impl ServiceFacts {
@@ -122,5 +133,26 @@ impl Endpoints {
             }
         }
         all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, from_value, json};
+
+    #[test]
+    fn message_of_a_finding_is_searched_only_if_its_version_gives_no_addresses() {
+        let addresses = ["192.0.2.7".parse().unwrap()];
+        let is_fault =
+            |finding: Value| from_value::<DoctorFinding>(finding).unwrap().is_fault_of(&addresses);
+        assert!(is_fault(json!({"level": "fails", "message": "no host answers for 192.0.2.7"})));
+        assert!(is_fault(
+            json!({"level": "fails", "message": "any words", "addresses": ["192.0.2.7"]})
+        ));
+        assert!(!is_fault(
+            json!({"level": "warning", "message": "another Service wants 192.0.2.7", "addresses": []})
+        ));
+        assert!(!is_fault(json!({"level": "ok", "message": "one node answers for 192.0.2.7"})));
     }
 }

@@ -5,7 +5,11 @@ use crate::address::{AddressRequest, AddressSource, Family, Vip};
 use crate::annotations::{EGRESS, FORWARD_UPNP, HWADDR, SERVICE_INTERFACE};
 use crate::dhcp::derived_mac;
 use crate::kubernetes::Service;
+use crate::node_status::problem::NodeProblem;
 use crate::pools::{ALLOW_FEATURES_PREFIX, Feature, Pool, Pools, Supply};
+
+/// The remedy for an address that a Service may not have.
+pub const REQUEST_ANOTHER: &str = "request another address, or none";
 
 /// Returns what a Service writes to get `feature`.
 const fn feature_description(feature: Feature) -> &'static str {
@@ -62,11 +66,13 @@ pub fn forbidden_features(service: &Service, pools: &Pools) -> impl Iterator<Ite
 
 /// Says that `namespace` must not use `feature`, and what to do.
 #[must_use]
-pub fn feature_refusal_message(feature: Feature, namespace: &str) -> String {
-    format!(
-        "namespace {namespace} may not use {}: remove it, or ask the administrator to add {feature} to \
-         {ALLOW_FEATURES_PREFIX}{namespace} in the ConfigMap with the address pools",
-        feature_description(feature)
+pub fn feature_refusal(feature: Feature, namespace: &str) -> NodeProblem {
+    NodeProblem::not_announced(
+        format!("namespace {namespace} may not use {}", feature_description(feature)),
+        format!(
+            "remove it, or ask the administrator to add {feature} to \
+             {ALLOW_FEATURES_PREFIX}{namespace} in the ConfigMap with the address pools"
+        ),
     )
 }
 
@@ -75,51 +81,55 @@ pub fn feature_refusal_message(feature: Feature, namespace: &str) -> String {
 ///
 /// # Errors
 /// The reason, and what to do.
-pub fn check_address(service: &Service, vip: Vip, pools: &Pools) -> Result<(), String> {
+pub fn check_address(service: &Service, vip: Vip, pools: &Pools) -> Result<(), NodeProblem> {
     match pools.named_covering(vip) {
         Some(Ok(pool)) => check_named_pool(service, vip, pool),
         Some(Err(_)) if service.has_in_status(vip) => Ok(()),
-        Some(Err(error)) => {
-            Err(format!("{vip} is in an invalid pool: ask the administrator to correct {error}"))
-        }
+        Some(Err(error)) => Err(NodeProblem::not_announced(
+            format!("{vip} is in an invalid pool"),
+            format!("ask the administrator to correct {error}"),
+        )),
         None if pools.has_unreadable_addresses() && service.has_in_status(vip) => Ok(()),
         None => check_namespace_pool(service, vip, pools),
     }
 }
 
-fn check_named_pool(service: &Service, vip: Vip, pool: &Pool) -> Result<(), String> {
+fn check_named_pool(service: &Service, vip: Vip, pool: &Pool) -> Result<(), NodeProblem> {
     // Tenants set labels themselves, so taking an address away for its labels would protect nobody.
     if service.has_in_status(vip) && pool.rules.admits_namespace(&service.key.namespace) {
         return Ok(());
     }
     match pool.rules.refusal(service) {
-        Some(reason) => Err(format!(
-            "{vip} is in {}, which {reason}: request another address, or none",
-            pool.key
+        Some(reason) => Err(NodeProblem::not_announced(
+            format!("{vip} is in {}, which {reason}", pool.key),
+            REQUEST_ANOTHER,
         )),
         None => Ok(()),
     }
 }
 
-fn check_namespace_pool(service: &Service, vip: Vip, pools: &Pools) -> Result<(), String> {
+fn check_namespace_pool(service: &Service, vip: Vip, pools: &Pools) -> Result<(), NodeProblem> {
     let namespace = &service.key.namespace;
     match pools.for_namespace(namespace) {
         Some(Ok(pool)) if pool.contains(vip) => Ok(()),
         // An adopted address may end in .0 or .255. The status cannot prove that: it is empty while there are no endpoints.
         Some(Ok(pool)) if pool.covers(vip) && pools.containing(vip).next().is_none() => Ok(()),
-        Some(Ok(pool)) => Err(format!(
-            "{vip} is not in {}, the pool of namespace {namespace}: request an address of that pool, or none",
-            pool.key
+        Some(Ok(pool)) => Err(NodeProblem::not_announced(
+            format!("{vip} is not in {}, the pool of namespace {namespace}", pool.key),
+            "request an address of that pool, or none",
         )),
         Some(Err(_)) if service.has_in_status(vip) => Ok(()),
-        Some(Err(error)) => Err(format!(
-            "{vip} cannot be checked against the pool of namespace {namespace}: ask the administrator to correct {error}"
+        Some(Err(error)) => Err(NodeProblem::not_announced(
+            format!("{vip} cannot be checked against the pool of namespace {namespace}"),
+            format!("ask the administrator to correct {error}"),
         )),
-        None if pools.has_named() => Err(format!(
-            "{vip} is in no pool that namespace {namespace} may use: request another address, or none"
+        None if pools.has_named() => Err(NodeProblem::not_announced(
+            format!("{vip} is in no pool that namespace {namespace} may use"),
+            REQUEST_ANOTHER,
         )),
-        None => Err(format!(
-            "namespace {namespace} has no address pool, so it may not use {vip}: ask the administrator for one"
+        None => Err(NodeProblem::not_announced(
+            format!("namespace {namespace} has no address pool, so it may not use {vip}"),
+            "ask the administrator for one",
         )),
     }
 }

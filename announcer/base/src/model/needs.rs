@@ -8,6 +8,7 @@ use crate::model::state::State;
 use crate::model::state::health::{Need, ServerHealth};
 use std::fmt;
 use types::kubernetes::{Access, NodeHealth, NodeHealthByRole};
+use types::node_status::problem::{NodeProblem, ProblemKind};
 
 /// Whether the API of a cloud moves addresses to this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,6 +30,27 @@ pub struct FailedCheck {
     pub reason: String,
     /// Whether this failure makes the node not ready.
     pub is_blocking: bool,
+}
+
+impl FailedCheck {
+    /// Returns the failure with its remedy.
+    #[must_use]
+    pub fn problem(&self) -> NodeProblem {
+        let remedy = match self.need {
+            Need::ApiServer | Need::Etcd | Need::KubeProxy => {
+                "check that this component runs and that kube-vip can reach it; see the log of kube-vip"
+            }
+            Need::HealthUrl | Need::Ports => {
+                "check the program that has to answer there, or correct the setting"
+            }
+            Need::Api => "check the API servers, and the network between them and this node",
+            Need::ClusterLink => "check the cable and the switch port of that interface",
+            Need::BgpSession | Need::PoolSessions | Need::FirstSessions => {
+                "\"kube-vip bgp\" shows why a session is not established"
+            }
+        };
+        NodeProblem::with_remedy(ProblemKind::FailedCheck, self.to_string(), remedy)
+    }
 }
 
 impl fmt::Display for FailedCheck {

@@ -33,20 +33,20 @@ pub enum NotAnnouncedReason {
     AddressMissing(Box<MissingAddress>),
     /// It has no endpoint; with externalTrafficPolicy Local, no serving one.
     NoEndpoints,
-    /// Another Service or the cluster already uses its address, with details.
-    AddressTaken(String),
-    /// Its address has another purpose on this host, with details. Other nodes may not know that.
-    HostAddress(String),
+    /// Another Service or the cluster already uses its address.
+    AddressTaken(NodeProblem),
+    /// Its address has another purpose on this host. Other nodes may not know that.
+    HostAddress(NodeProblem),
     /// It exceeds a limit, with details.
     LimitExceeded(String),
     /// The name of the interface that it requests is invalid, with details.
     InterfaceInvalid(String),
-    /// Tenants are isolated, and its namespace may not have what it requests, with details.
-    NotAllowed(String),
+    /// Tenants are isolated, and its namespace may not have what it requests.
+    NotAllowed(NodeProblem),
     /// Tenants are isolated, and this ConfigMap, which says what they may have, cannot be read.
     PoolsUnreadable(ObjectKey),
-    /// It has to be announced as its pool says, and this node knows no pool with all its addresses, with details.
-    PoolUnknown(String),
+    /// It has to be announced as its pool says, and this node knows no pool with all its addresses.
+    PoolUnknown(NodeProblem),
     /// The only enabled announcement mode is not supported.
     ModeUnsupported(UnusableMode),
 }
@@ -56,8 +56,8 @@ pub enum NotAnnouncedReason {
 pub struct MissingAddress {
     /// Value in JSON.
     pub label: ServiceCause,
-    /// Text for `kube-vip status`.
-    pub explanation: String,
+    /// What `kube-vip status` and `doctor` show.
+    pub problem: NodeProblem,
     /// What its Event says.
     pub warning: ServiceWarning,
     /// The addresses in its status are not its own any more.
@@ -87,97 +87,92 @@ impl NotAnnouncedReason {
 
     /// Says why `service` is not announced and what to do about it. `class` is the class that this program handles.
     #[must_use]
-    pub fn explanation(&self, service: &Service, class: &ClassRule) -> String {
-        self.problem(service, class).to_string()
-    }
-
-    /// Returns the same as a value.
-    #[must_use]
     pub fn problem(&self, service: &Service, class: &ClassRule) -> NodeProblem {
-        let cause = match self {
-            Self::Ignored if service.options.is_cloud_control_plane => format!(
+        match self {
+            Self::Ignored if service.options.is_cloud_control_plane => without_remedy(format!(
                 "annotation {METALLB_POOL} marks it as the control-plane Service of a cloud's controller, which moves its address"
+            )),
+            Self::Ignored => NodeProblem::not_announced(
+                format!("annotation {IGNORE} is set"),
+                "remove it to announce the Service",
             ),
-            Self::Ignored => {
-                format!("annotation {IGNORE} is set: remove it to announce the Service")
-            }
-            Self::ForeignClass => match (&service.load_balancer_class, class.name.as_str()) {
-                // By default the cloud provider serves only Services without a class.
-                (Some(foreign), _) if class.accept_unset => format!(
-                    "loadBalancerClass {foreign} is left to another program: create the Service without a class to \
-                     announce it here"
-                ),
-                (Some(foreign), "") => {
-                    format!("loadBalancerClass {foreign} is left to another program")
-                }
-                (Some(foreign), ours) => format!(
-                    "loadBalancerClass {foreign} is left to another program: create the Service with class {ours} to \
-                     announce it here"
-                ),
-                (None, ours) => format!(
-                    "no loadBalancerClass, and lb_class_only is set: create the Service with class {ours}"
-                ),
-            },
+            Self::ForeignClass => foreign_class_problem(service, class),
             Self::NodeAddresses => {
-                "its pool has the addresses of nodes, which need no announcement".to_owned()
+                without_remedy("its pool has the addresses of nodes, which need no announcement")
             }
-            Self::Deleting => "being deleted: if it stays, look at its finalizers".to_owned(),
-            Self::NoAddress if !service.ingress.is_empty() => {
-                return not_announced(
-                    "its address is only in the status",
-                    format!(
-                        "set disable_service_updates if another controller writes it there, or the annotation {LOADBALANCER_IPS}; \
-                 addresses of nodes are never announced"
-                    ),
-                );
+            Self::Deleting => {
+                NodeProblem::not_announced("being deleted", "if it stays, look at its finalizers")
             }
-            Self::NoAddress => {
-                return not_announced(
-                    "no address yet",
-                    format!(
-                        "\"kubectl describe service\" shows why, or set the annotation {LOADBALANCER_IPS}"
-                    ),
-                );
-            }
-            Self::AddressInvalid(error) => {
-                return not_announced(
-                    error.to_string(),
-                    format!("correct the annotation {LOADBALANCER_IPS} or spec.loadBalancerIP"),
-                );
-            }
-            Self::PoolsUnreadable(key) => {
-                return not_announced(
-                    format!(
-                        "tenant_isolation is set, and kube-vip may not read the ConfigMap {key}"
-                    ),
-                    "ask the administrator to grant list and watch on that ConfigMap",
-                );
-            }
-            Self::NoEndpoints => return no_endpoints_problem(service.traffic_policy),
-            Self::ModeUnsupported(mode) => return unusable_mode_problem(*mode),
-            Self::AddressMissing(missing) => missing.explanation.clone(),
-            Self::AddressTaken(detail)
-            | Self::HostAddress(detail)
-            | Self::LimitExceeded(detail)
-            | Self::InterfaceInvalid(detail)
-            | Self::PoolUnknown(detail)
-            | Self::NotAllowed(detail) => detail.clone(),
-        };
-        NodeProblem::new(ProblemKind::NotAnnounced, cause)
+            Self::NoAddress if !service.ingress.is_empty() => NodeProblem::not_announced(
+                "its address is only in the status",
+                format!(
+                    "set disable_service_updates if another controller writes it there, or the annotation {LOADBALANCER_IPS}; \
+                     addresses of nodes are never announced"
+                ),
+            ),
+            Self::NoAddress => NodeProblem::not_announced(
+                "no address yet",
+                format!(
+                    "\"kubectl describe service\" shows why, or set the annotation {LOADBALANCER_IPS}"
+                ),
+            ),
+            Self::AddressInvalid(error) => NodeProblem::not_announced(
+                error.to_string(),
+                format!("correct the annotation {LOADBALANCER_IPS} or spec.loadBalancerIP"),
+            ),
+            Self::PoolsUnreadable(key) => NodeProblem::not_announced(
+                format!("tenant_isolation is set, and kube-vip may not read the ConfigMap {key}"),
+                "ask the administrator to grant list and watch on that ConfigMap",
+            ),
+            Self::NoEndpoints => no_endpoints_problem(service.traffic_policy),
+            Self::ModeUnsupported(mode) => unusable_mode_problem(*mode),
+            Self::AddressMissing(missing) => missing.problem.clone(),
+            Self::AddressTaken(problem)
+            | Self::HostAddress(problem)
+            | Self::PoolUnknown(problem)
+            | Self::NotAllowed(problem) => problem.clone(),
+            Self::LimitExceeded(detail) | Self::InterfaceInvalid(detail) => without_remedy(detail),
+        }
     }
 }
 
-fn not_announced(cause: impl Into<String>, remedy: impl Into<String>) -> NodeProblem {
-    NodeProblem::with_remedy(ProblemKind::NotAnnounced, cause, remedy)
+/// Returns a reason why a Service is not announced that has only the general remedy.
+pub fn without_remedy(cause: impl Into<String>) -> NodeProblem {
+    NodeProblem::new(ProblemKind::NotAnnounced, cause)
+}
+
+fn foreign_class_problem(service: &Service, class: &ClassRule) -> NodeProblem {
+    let ours = &class.name;
+    let Some(foreign) = &service.load_balancer_class else {
+        return NodeProblem::not_announced(
+            "no loadBalancerClass, and lb_class_only is set",
+            format!("create the Service with class {ours}"),
+        );
+    };
+    let cause = format!("loadBalancerClass {foreign} is left to another program");
+    // By default the cloud provider serves only Services without a class.
+    if class.accept_unset {
+        return NodeProblem::not_announced(
+            cause,
+            "create the Service without a class to announce it here",
+        );
+    }
+    if ours.is_empty() {
+        return without_remedy(cause);
+    }
+    NodeProblem::not_announced(
+        cause,
+        format!("create the Service with class {ours} to announce it here"),
+    )
 }
 
 fn no_endpoints_problem(policy: TrafficPolicy) -> NodeProblem {
     match policy {
-        TrafficPolicy::Local => not_announced(
+        TrafficPolicy::Local => NodeProblem::not_announced(
             "no node has a ready pod of this Service, which externalTrafficPolicy Local needs",
             "check its pods and its selector",
         ),
-        TrafficPolicy::Cluster => not_announced(
+        TrafficPolicy::Cluster => NodeProblem::not_announced(
             "no endpoints",
             format!("check its pods and its selector, or set the annotation {WITHOUT_ENDPOINTS}"),
         ),
@@ -263,9 +258,44 @@ impl ServiceWarning {
 
     /// Returns it for the condition `kube-vip.io/Ready`, whose status already says "not announced".
     pub fn to_problem(&self) -> Box<Problem> {
-        let message = self.to_string();
-        let message = message.strip_prefix("not announced: ").unwrap_or(&message);
-        Box::new(Problem::new(self.reason(), message))
+        Box::new(Problem::new(self.reason(), &self.message()))
+    }
+
+    /// Returns whether no node announces the Service because of this problem.
+    const fn prevents_announcement(&self) -> bool {
+        !matches!(
+            self,
+            Self::OfFeature { .. }
+                | Self::NoCommonNode(_)
+                | Self::LeaseNameIgnored(_)
+                | Self::AddressShared(_)
+                | Self::NodeUnknown(_)
+        )
+    }
+
+    fn message(&self) -> String {
+        match self {
+            Self::OfFeature { message, .. }
+            | Self::NoCommonNode(message)
+            | Self::AddressTaken(message)
+            | Self::LimitExceeded(message)
+            | Self::InterfaceInvalid(message)
+            | Self::NotAllowed(message)
+            | Self::NoAddress(message)
+            | Self::NotAnnounced(message) => message.clone(),
+            Self::NoEndpoints(policy) => no_endpoints_problem(*policy).to_string(),
+            Self::LeaseNameIgnored(detail) => format!("ignoring {LEASE_NAME}: {detail}"),
+            Self::AddressShared(detail) => format!("ignoring {detail}"),
+            Self::NodeUnknown(name) => format!(
+                "not announced by {name}: the cluster has no Node of that name, and \
+                 externalTrafficPolicy Local needs a pod on the node; set vip_nodename on that \
+                 host to the name of its Node"
+            ),
+            Self::ModeUnsupported(mode) => unusable_mode_problem(*mode).to_string(),
+            Self::AddressInvalid(detail) => {
+                format!("{detail}; correct the annotation {LOADBALANCER_IPS}")
+            }
+        }
     }
 
     /// Returns the `reason` of the Event.
@@ -292,39 +322,15 @@ impl ServiceWarning {
 
 impl fmt::Display for ServiceWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::OfFeature { message, .. } | Self::NoCommonNode(message) => f.write_str(message),
-            Self::AddressTaken(detail)
-            | Self::LimitExceeded(detail)
-            | Self::InterfaceInvalid(detail)
-            | Self::NotAllowed(detail)
-            | Self::NoAddress(detail)
-            | Self::NotAnnounced(detail) => write!(f, "not announced: {detail}"),
-            Self::NoEndpoints(policy) => {
-                write!(f, "not announced: {}", no_endpoints_problem(*policy))
-            }
-            Self::LeaseNameIgnored(detail) => {
-                write!(f, "ignoring {LEASE_NAME}: {detail}")
-            }
-            Self::AddressShared(detail) => write!(f, "ignoring {detail}"),
-            Self::NodeUnknown(name) => write!(
-                f,
-                "not announced by {name}: the cluster has no Node of that name, and \
-                 externalTrafficPolicy Local needs a pod on the node; set vip_nodename on that \
-                 host to the name of its Node"
-            ),
-            Self::ModeUnsupported(mode) => {
-                write!(f, "not announced: {}", unusable_mode_problem(*mode))
-            }
-            Self::AddressInvalid(detail) => {
-                write!(f, "not announced: {detail}; correct the annotation {LOADBALANCER_IPS}")
-            }
+        if self.prevents_announcement() {
+            f.write_str("not announced: ")?;
         }
+        f.write_str(&self.message())
     }
 }
 
 fn unusable_mode_problem(mode: UnusableMode) -> NodeProblem {
-    not_announced(
+    NodeProblem::not_announced(
         mode.to_string(),
         "enable ARP (vip_arp), BGP (bgp_enable) or routes (vip_routingtable)",
     )

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use types::address::Vip;
 use types::kubernetes::{ObjectKey, Service};
 use types::pools::Pools;
-use types::tenants::{check_address, feature_refusal_message, forbidden_features};
+use types::tenants::{check_address, feature_refusal, forbidden_features};
 
 /// What namespaces may have.
 #[derive(Debug, Clone, Default)]
@@ -40,7 +40,7 @@ impl TenantRules {
             (Some(_), Self::Unreadable(key)) => {
                 Err(NotAnnouncedReason::PoolsUnreadable(key.clone()))
             }
-            (Some(feature), _) => Err(NotAnnouncedReason::NotAllowed(feature_refusal_message(
+            (Some(feature), _) => Err(NotAnnouncedReason::NotAllowed(feature_refusal(
                 feature,
                 &service.key.namespace,
             ))),

@@ -9,7 +9,7 @@ use crate::model::eligible_service::Contribution;
 use crate::model::hello::GroupId;
 use crate::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
 use crate::model::interface_resolver::InterfaceResolver;
-use crate::model::problems::{MissingAddress, NodeError, ServiceWarning};
+use crate::model::problems::{MissingAddress, NodeError, ServiceWarning, without_remedy};
 use crate::model::state::State;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +19,7 @@ use std::time::Duration;
 use types::address::{MacAddress, Vip};
 use types::kubernetes::{Service, ServiceKey};
 use types::node_status::features::DhcpLeaseStatus;
-use types::node_status::problem::ServiceCause;
+use types::node_status::problem::{NodeProblem, ServiceCause};
 
 /// A VIP group and its interface; `None` if this node has no interface for it.
 type Group = Option<(InterfaceName, GroupId)>;
@@ -171,11 +171,14 @@ pub(crate) fn missing_address(dhcp: &DhcpServices, service: &Service) -> Missing
     let is_inherited =
         lease.and_then(|spec| spec.record.as_ref()).is_some_and(|record| record.revision == 0);
     let empties_status = !is_inherited || dhcp.problem(&service.key).is_some();
-    let explanation = refusal.or_else(|| dhcp.problem(&service.key)).map_or_else(
-        || "waiting for a DHCP lease: \"kubectl describe service\" shows problems".to_owned(),
-        |problem| problem.to_string(),
-    );
-    MissingAddress { label: ServiceCause::Dhcp, explanation, warning, empties_status }
+    let problem = match refusal.or_else(|| dhcp.problem(&service.key)) {
+        Some(problem) => without_remedy(problem.to_string()),
+        None => NodeProblem::not_announced(
+            "waiting for a DHCP lease",
+            "\"kubectl describe service\" shows problems",
+        ),
+    };
+    MissingAddress { label: ServiceCause::Dhcp, problem, warning, empties_status }
 }
 
 /// Returns the leased VIPs, with the hardware addresses of their leases.

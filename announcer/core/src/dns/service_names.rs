@@ -13,7 +13,7 @@ use crate::dns::{LookupError, ResolvedNames, WantedNames, choose_addresses};
 use crate::model::affected::Affected;
 use crate::model::config::{Config, DnsMode, OwnershipMode};
 use crate::model::eligible_service::Contribution;
-use crate::model::problems::{MissingAddress, ServiceWarning};
+use crate::model::problems::{MissingAddress, ServiceWarning, without_remedy};
 use crate::model::state::State;
 use crate::model::state::cluster::Cluster;
 use std::cell::LazyCell;
@@ -22,7 +22,7 @@ use std::fmt;
 use types::address::{AddressRequest, AddressSource, Vip};
 use types::annotations::LOADBALANCER_IPS;
 use types::kubernetes::{Service, ServiceKey};
-use types::node_status::problem::ServiceCause;
+use types::node_status::problem::{NodeProblem, ServiceCause};
 use types::reason::Reason;
 
 /// DNS names of all Services, and what they resolve to.
@@ -160,13 +160,14 @@ impl ServiceNames {
     /// Returns why the names of `service` give it no address at all.
     pub(crate) fn missing_address(&self, service: &Service) -> Option<MissingAddress> {
         let unresolved = self.first_unresolved_name(service)?;
-        let explanation = match &unresolved.error {
-            Some(error) => format!(
-                "{} gives the Service no address: correct the annotation {LOADBALANCER_IPS} or \
-                 the records of the name; error of the last lookup: {error}",
-                unresolved.name
+        let problem = match &unresolved.error {
+            Some(error) => NodeProblem::not_announced(
+                format!("{} gives the Service no address", unresolved.name),
+                format!(
+                    "correct the annotation {LOADBALANCER_IPS} or the records of the name; error of the last lookup: {error}"
+                ),
             ),
-            None => unresolved.to_string(),
+            None => without_remedy(unresolved.to_string()),
         };
         let (label, warning) = match unresolved.error {
             Some(LookupError::InvalidVip(_)) => (
@@ -179,7 +180,7 @@ impl ServiceNames {
                 ServiceWarning::NoAddress(format!("{unresolved}: check the resolver of the nodes")),
             ),
         };
-        Some(MissingAddress { label, explanation, warning, empties_status: false })
+        Some(MissingAddress { label, problem, warning, empties_status: false })
     }
 
     /// Returns the warning about a name that does not resolve, for a Service that has other addresses.

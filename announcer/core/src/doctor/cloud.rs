@@ -41,18 +41,20 @@ fn check_api(cloud: &CloudFacts) -> Vec<Finding> {
     let failed = failed.into_iter().map(|(error, vips)| {
         Finding::fails(
             "cloud",
-            format!("the cloud API cannot move {}: {error}", short_list(vips)),
+            format!("the cloud API cannot move {}: {error}", short_list(&vips)),
             "clients cannot reach these addresses, or lose them at the next failover",
             "create them in the project of the API key, or correct the pool or the Service",
         )
+        .about(&vips)
     });
     let impossible = impossible.into_iter().map(|(reason, vips)| {
         Finding::warning(
             "cloud",
-            format!("the cloud cannot assign {} to this node: {reason}", short_list(vips)),
+            format!("the cloud cannot assign {} to this node: {reason}", short_list(&vips)),
             "this node cannot take these addresses over, and a failover takes longer when it tries",
             "run kube-vip only on nodes in the region of the addresses",
         )
+        .about(&vips)
     });
     let mut findings: Vec<_> = failed.chain(impossible).collect();
     if let Some(failure) = &cloud.failed_look {

@@ -206,12 +206,15 @@ fn check_subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>)
                 format!("give {interface} an {family} address of the network"),
             ));
         } else {
-            findings.push(Finding::warning(
-                "subnet",
-                format!("no subnet of {interface} contains {}", short_list(outside)),
-                "clients send traffic for these addresses to their router instead of this node",
-                remedy,
-            ));
+            findings.push(
+                Finding::warning(
+                    "subnet",
+                    format!("no subnet of {interface} contains {}", short_list(&outside)),
+                    "clients send traffic for these addresses to their router instead of this node",
+                    remedy,
+                )
+                .about(&outside),
+            );
         }
     }
     findings

@@ -58,12 +58,13 @@ fn check_vips_as_node_address(facts: &Facts) -> Vec<Finding> {
     // A Service that asks for the real address of the node is refused; the node is not at fault.
     let taken = listed.filter(|(ip, _)| vips.contains(ip) && !state.network.has_own_address(**ip));
     let findings = taken.map(|(vip, field)| {
-        Finding::fails(
+        let finding = Finding::fails(
             "nodeAddress",
             format!("Node {} has the VIP {vip} as its own address, in {field}", facts.config.node),
             "traffic for this node and its pods goes to whichever node has the VIP",
             format!("{NODE_ADDRESS_REMEDY}. Let the CNI plugin use that address (Calico: kubernetes-internal-ip)"),
-        )
+        );
+        Finding { addresses: vec![*vip], ..finding }
     });
     findings.collect()
 }
@@ -122,9 +123,9 @@ fn check_masquerading_to_vip(facts: &Facts, plan: &Plan) -> Option<Finding> {
     (has_interface(facts, CILIUM_INTERFACE) && !vips.is_empty()).then(|| {
         Finding::warning(
             "networkPlugin",
-            format!("Cilium runs here, and an interface with private addresses gets public VIPs: {}", short_list(vips)),
+            format!("Cilium runs here, and an interface with private addresses gets public VIPs: {}", short_list(&vips)),
             "with bpf.masquerade, pods connect from the VIP, and lose those connections when it moves",
             "set bpf.masquerade=false, or announce these addresses by BGP",
-        )
+        ).about(&vips)
     })
 }

@@ -9,7 +9,7 @@ use types::text::short_list;
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     let Some(status) = &facts.status else { return Vec::new() };
     let mut problems = problems_of(status);
-    // Why the whole feature is off is a finding of its own.
+    // If avoiding lost nodes is off, `lost_nodes::findings` reports that in place of its redirects.
     if status.lost_nodes.as_ref().is_some_and(|lost| lost.off.is_some()) {
         problems.retain(|problem| problem.kind != ProblemKind::LostBackends);
     }

@@ -192,12 +192,15 @@ fn check_vip_owners(
     // Before kube-vip runs anywhere, nobody should answer.
     let is_expected = !members.is_empty() || facts.process != ProcessState::NotRunning;
     if is_expected && !silent.is_empty() {
-        findings.push(Finding::fails(
-            "owner",
-            format!("no host answers on {interface} for {}", short_list(silent)),
-            "clients cannot reach these addresses",
-            "\"kube-vip status\" shows the owner; see the log of kube-vip on that node",
-        ));
+        findings.push(
+            Finding::fails(
+                "owner",
+                format!("no host answers on {interface} for {}", short_list(&silent)),
+                "clients cannot reach these addresses",
+                "\"kube-vip status\" shows the owner; see the log of kube-vip on that node",
+            )
+            .about(&silent),
+        );
     }
     findings
 }
@@ -263,6 +266,7 @@ fn foreign_host_finding(
              machine{or_node}), and remove the addresses there, or give kube-vip other addresses"
         ),
     )
+    .about(vips)
 }
 
 fn several_owners_finding(interface: &InterfaceName, who: &str, vips: &[&Vip]) -> Finding {
@@ -273,6 +277,7 @@ fn several_owners_finding(interface: &InterfaceName, who: &str, vips: &[&Vip]) -
         "with kube-proxy in mode ipvs set strictARP on all nodes; otherwise remove the addresses \
          from every node except the owner in \"kube-vip status\"",
     )
+    .about(vips)
 }
 
 /// Returns a hardware address with the node that it belongs to, or its protocol if that is known (RFC 9568 section 7.3).

@@ -728,3 +728,25 @@ fn finding_depends_on_the_kind_of_a_problem_and_not_on_its_words() {
         facts.assert_only_problem(level, check, &["other words"]);
     }
 }
+
+#[test]
+fn refused_address_has_its_own_remedy() {
+    let mistaken = service("mistaken", "192.0.2.255");
+    let events = [endpoint(&mistaken), Event::Cluster(ClusterEvent::ServiceUpdated(mistaken))];
+    let facts = healthy().after(events);
+    facts.assert_only_problem(Level::Warning, "service", &["the broadcast address"]);
+    assert_eq!(diagnose(&facts)[0].remedy, "use another address");
+}
+
+#[test]
+fn fault_of_an_address_has_that_address_as_a_value() {
+    let vip: IpAddr = VIP.parse().unwrap();
+    for (answers, check) in
+        [(vec![], "owner"), (vec![mac(9)], "conflict"), (vec![mac(2), mac(9)], "conflict")]
+    {
+        let mut facts = healthy();
+        facts.segment().answers.insert(vip, answers.into_iter().collect());
+        let worst = diagnose(&facts).remove(0);
+        assert_eq!((worst.check, worst.addresses), (check, vec![vip]));
+    }
+}

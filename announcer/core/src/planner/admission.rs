@@ -13,8 +13,10 @@ use std::net::IpAddr;
 use types::address::Vip;
 use types::annotations::SERVICE_INTERFACE;
 use types::kubernetes::Service;
+use types::node_status::problem::NodeProblem;
 use types::placement::known_pools::Obstacle;
 use types::placement::place;
+use types::tenants::REQUEST_ANOTHER;
 
 /// Checks that `service` is for this program to announce, and within the limits.
 ///
@@ -83,11 +85,11 @@ pub(super) fn admitted_vips(
     }
     let pools = &state.cluster.pools;
     let Err(obstacle) = place(service, &vips, pools, config.modes()) else { return Ok(vips) };
-    let message = pools.explain(obstacle, service, &config.pools_config_map);
+    let problem = pools.explain(obstacle, service, &config.pools_config_map);
     Err(match obstacle {
-        Obstacle::OtherNamespace { .. } => NotAnnouncedReason::NotAllowed(message),
+        Obstacle::OtherNamespace { .. } => NotAnnouncedReason::NotAllowed(problem),
         Obstacle::PoolUnknown(_) | Obstacle::SeveralPools { .. } => {
-            NotAnnouncedReason::PoolUnknown(message)
+            NotAnnouncedReason::PoolUnknown(problem)
         }
     })
 }
@@ -115,24 +117,28 @@ fn check_address(
     state: &State,
     config: &Config,
 ) -> Result<(), NotAnnouncedReason> {
-    let detail = |purpose| format!("{vip} is {purpose}, use another address");
+    let reserved =
+        |purpose| NodeProblem::not_announced(format!("{vip} is {purpose}"), "use another address");
     let is_only_a_vip = |node: &_| vips_of_nodes::is_only_a_vip(vip, service, node, state, config);
     if let Some(purpose) = state.cluster.addresses.reserved_purpose(vip, service, is_only_a_vip) {
-        return Err(NotAnnouncedReason::AddressTaken(detail(purpose)));
+        return Err(NotAnnouncedReason::AddressTaken(reserved(purpose)));
     }
     state.cluster.tenant_rules.check_address(service, vip, is_leased)?;
     if service.was_refused(vip) {
-        return Err(NotAnnouncedReason::NotAllowed(format!(
-            "the cloud provider has refused {vip}, because its pool does not admit the Service: request another address, or none"
+        return Err(NotAnnouncedReason::NotAllowed(NodeProblem::not_announced(
+            format!(
+                "the cloud provider has refused {vip}, because its pool does not admit the Service"
+            ),
+            REQUEST_ANOTHER,
         )));
     }
     if let Some(purpose) = host.reserved_purpose(vip, service) {
-        return Err(NotAnnouncedReason::HostAddress(detail(purpose)));
+        return Err(NotAnnouncedReason::HostAddress(reserved(purpose)));
     }
     // The nodes of that subnet remove it from the status, so this node must not write it again.
     if state.cluster.subnets.is_network_or_broadcast(vip) && !service.has_in_status(vip) {
         let purpose = "the network or broadcast address of the subnet of other nodes";
-        return Err(NotAnnouncedReason::HostAddress(detail(purpose)));
+        return Err(NotAnnouncedReason::HostAddress(reserved(purpose)));
     }
     Ok(())
 }

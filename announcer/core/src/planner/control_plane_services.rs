@@ -4,13 +4,14 @@
 
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
-use crate::model::problems::NotAnnouncedReason;
+use crate::model::problems::{NotAnnouncedReason, without_remedy};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use types::address::Vip;
 use types::annotations::{DSR, EGRESS, IGNORE_SERVICE_SECURITY};
 use types::host_ports;
 use types::kubernetes::Service;
+use types::node_status::problem::NodeProblem;
 
 const SETTING: &str = "svc_control_plane_namespaces";
 
@@ -42,8 +43,8 @@ pub(super) fn check_status(
     }
     for vip in service.control_plane_vips().iter().filter(|vip| service.has_in_status(**vip)) {
         if !is_control_plane_address(*vip, service, state) {
-            let detail = format!("{vip} is not the control-plane address any more");
-            return Err(NotAnnouncedReason::AddressTaken(detail));
+            let cause = format!("{vip} is not the control-plane address any more");
+            return Err(NotAnnouncedReason::AddressTaken(without_remedy(cause)));
         }
         check_service(*vip, service, state, config)?;
     }
@@ -65,8 +66,9 @@ pub(super) fn check_request(
     check_service(vip, service, state, config)?;
     // The addresses of a Service move together.
     if let Some(other) = vips.iter().find(|other| !is_of_control_plane(other)) {
-        return Err(NotAnnouncedReason::AddressTaken(format!(
-            "{vip} is the control-plane address, and {other} is not: use two Services"
+        return Err(NotAnnouncedReason::AddressTaken(NodeProblem::not_announced(
+            format!("{vip} is the control-plane address, and {other} is not"),
+            "use two Services",
         )));
     }
     Ok(true)
@@ -81,18 +83,28 @@ fn check_service(
     let obstacle = missing_permission(service, config)
         .or_else(|| used_port(service, state, config))
         .or_else(|| dangerous_feature(service, state, config));
-    match obstacle {
-        Some(obstacle) => Err(NotAnnouncedReason::AddressTaken(format!(
-            "{vip} is the control-plane address, {obstacle}"
-        ))),
-        None => Ok(()),
+    let Some(Obstacle { clause, remedy }) = obstacle else { return Ok(()) };
+    let cause = format!("{vip} is the control-plane address{clause}");
+    Err(NotAnnouncedReason::AddressTaken(NodeProblem::not_announced(cause, remedy)))
+}
+
+/// Why a Service may not have the control-plane address.
+struct Obstacle {
+    /// What follows "is the control-plane address" in the message.
+    clause: String,
+    remedy: String,
+}
+
+impl Obstacle {
+    fn new(clause: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { clause: clause.into(), remedy: remedy.into() }
     }
 }
 
-fn missing_permission(service: &Service, config: &Config) -> Option<String> {
+fn missing_permission(service: &Service, config: &Config) -> Option<Obstacle> {
     // Its controller writes the status, so nothing here could take a port back.
     if !config.class.accepts(service.load_balancer_class.as_deref()) {
-        return Some("use another address".to_owned());
+        return Some(Obstacle::new("", "use another address"));
     }
     let namespace = &*service.key.namespace;
     let may_ask = config.control_plane_sharing.as_ref().is_some_and(|sharing| {
@@ -101,44 +113,56 @@ fn missing_permission(service: &Service, config: &Config) -> Option<String> {
     if may_ask {
         return None;
     }
-    Some(format!("use another address, or ask the administrator to add {namespace} to {SETTING}"))
+    Some(Obstacle::new(
+        "",
+        format!("use another address, or ask the administrator to add {namespace} to {SETTING}"),
+    ))
 }
 
-fn used_port(service: &Service, state: &State, config: &Config) -> Option<String> {
+fn used_port(service: &Service, state: &State, config: &Config) -> Option<Obstacle> {
     let recorded = &state.cluster.addresses.control_plane_record.ports;
     // The API server may listen on any port, also on 443.
     if config.control_plane.is_none() && knows_addresses(state) && recorded.is_empty() {
-        return Some(
-            "and its Lease does not say which ports it uses: upgrade kube-vip on the control planes"
-                .to_owned(),
-        );
+        return Some(Obstacle::new(
+            ", and its Lease does not say which ports it uses",
+            "upgrade kube-vip on the control planes",
+        ));
     }
     let own = &config.control_plane_sharing.as_ref()?.used_ports;
     service.ports.iter().find_map(|port| {
         let is_configured = own.contains(port) || recorded.contains(port);
         let by_settings = is_configured.then_some("the control plane or kube-vip");
         let purpose = host_ports::purpose(*port).or(by_settings)?;
-        Some(format!("where port {port} is for {purpose}: use another port, or another address"))
+        Some(Obstacle::new(
+            format!(", where port {port} is for {purpose}"),
+            "use another port, or another address",
+        ))
     })
 }
 
-fn dangerous_feature(service: &Service, state: &State, config: &Config) -> Option<String> {
+fn dangerous_feature(service: &Service, state: &State, config: &Config) -> Option<Obstacle> {
     if state.network.has_ipvs() {
-        return Some(
-            "which kube-proxy in mode ipvs would put on all nodes: use another address, or change \
-             the mode and remove the interface kube-ipvs0"
-                .to_owned(),
-        );
+        return Some(Obstacle::new(
+            ", which kube-proxy in mode ipvs would put on all nodes",
+            "use another address, or change the mode and remove the interface kube-ipvs0",
+        ));
     }
     if service.wants_egress() {
-        return Some(format!("which cannot follow pods for egress: remove {EGRESS}"));
+        return Some(Obstacle::new(
+            ", which cannot follow pods for egress",
+            format!("remove {EGRESS}"),
+        ));
     }
     if service.wants_dsr(config.dsr) {
-        return Some(format!("which cannot have direct server return: set {DSR} to false"));
+        return Some(Obstacle::new(
+            ", which cannot have direct server return",
+            format!("set {DSR} to false"),
+        ));
     }
     if config.port_filter && !service.options.ignore_service_security {
-        return Some(format!(
-            "where the port filter would close the API server: set {IGNORE_SERVICE_SECURITY} to true"
+        return Some(Obstacle::new(
+            ", where the port filter would close the API server",
+            format!("set {IGNORE_SERVICE_SECURITY} to true"),
         ));
     }
     None

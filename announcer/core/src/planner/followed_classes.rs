@@ -4,12 +4,12 @@
 //! Such a controller copies what a tenant asks for, so an address counts only inside a pool that
 //! admits the Service.
 
-use crate::model::problems::{MissingAddress, ServiceWarning};
+use crate::model::problems::{MissingAddress, ServiceWarning, without_remedy};
 use crate::model::state::cluster::Cluster;
 use types::address::{AddressRequest, Vip};
 use types::kubernetes::{ObjectKey, Service};
 use types::limits::{MAX_ADDRESSES, check_limit};
-use types::node_status::problem::ServiceCause;
+use types::node_status::problem::{NodeProblem, ServiceCause};
 use types::text::short_list;
 
 /// Removes the requests of `service` that its controller answers, or that need records on the Service.
@@ -44,18 +44,18 @@ fn vips_in_status(service: &Service) -> impl Iterator<Item = Vip> {
 /// Says why [`addresses`] are none. `config_map` has the pools.
 pub(super) fn missing_address(service: &Service, config_map: &ObjectKey) -> MissingAddress {
     let listed = short_list(vips_in_status(service));
-    let (label, explanation) = if listed.is_empty() {
-        (
-            ServiceCause::NoAddress,
-            "the controller of its class has written no address into its status".to_owned(),
-        )
+    let (label, problem) = if listed.is_empty() {
+        let cause = "the controller of its class has written no address into its status";
+        (ServiceCause::NoAddress, without_remedy(cause))
     } else {
-        let message = format!(
-            "its status has {listed}, which no pool of the ConfigMap {config_map} has for this \
-             Service: choose an address of a pool that admits it"
+        let problem = NodeProblem::not_announced(
+            format!(
+                "its status has {listed}, which no pool of the ConfigMap {config_map} has for this Service"
+            ),
+            "choose an address of a pool that admits it",
         );
-        (ServiceCause::NotAllowed, message)
+        (ServiceCause::NotAllowed, problem)
     };
-    let warning = ServiceWarning::NoAddress(explanation.clone());
-    MissingAddress { label, explanation, warning, empties_status: false }
+    let warning = ServiceWarning::NoAddress(problem.to_string());
+    MissingAddress { label, problem, warning, empties_status: false }
 }

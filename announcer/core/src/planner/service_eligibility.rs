@@ -54,10 +54,10 @@ pub(super) fn classify_services<'a>(
     }
     let mut conflicts = sharing::conflicts(&requesters, state.cluster.tenant_rules.is_on());
     requesters.retain(|requester| {
-        let Some(detail) = conflicts.remove(&requester.service.key) else { return true };
+        let Some(problem) = conflicts.remove(&requester.service.key) else { return true };
         classified
             .not_announced
-            .push((requester.service, NotAnnouncedReason::AddressTaken(detail)));
+            .push((requester.service, NotAnnouncedReason::AddressTaken(problem)));
         false
     });
     let placements = sharing::placements(&requesters, resolver, config);
@@ -86,8 +86,8 @@ pub(super) fn classify_services<'a>(
                     contribution,
                 });
             }
-            Err(detail) => {
-                classified.not_announced.push((service, NotAnnouncedReason::AddressTaken(detail)))
+            Err(problem) => {
+                classified.not_announced.push((service, NotAnnouncedReason::AddressTaken(problem)))
             }
         }
     }

@@ -4,7 +4,7 @@ use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::needs::assess;
-use crate::model::problems::{NodeError, NotAnnouncedReason};
+use crate::model::problems::{NodeError, NotAnnouncedReason, without_remedy};
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::candidates::{no_candidate_reason, set_candidates};
 use crate::planner::state::PlannerState;
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::kubernetes::{Node, NodeName, Role, Service, ServiceKey};
 use types::node_status::candidates::CandidatesStatus;
-use types::node_status::problem::{NodeProblem, ProblemKind, ServiceCause};
+use types::node_status::problem::{NodeProblem, ServiceCause};
 use types::node_status::{MAX_ROUTED_NODES, RoutedAddressStatus, RoutedNodeStatus, ServiceStatus};
 
 /// Returns all Services of type LoadBalancer that the watch delivers.
@@ -49,7 +49,7 @@ pub(super) fn service_report(all: &PlannerState, config: &Config) -> ServiceRepo
     let failed_checks = assess(state, config, all.features.cloud_access()).failed_checks;
     for check in failed_checks {
         report.notes.push(check.to_string());
-        report.problems.push(NodeProblem::new(ProblemKind::FailedCheck, check.to_string()));
+        report.problems.push(check.problem());
     }
     for (key, (cause, problem)) in reasons {
         // A Service that is ignored, of another class or being deleted is not meant to be announced. A
@@ -177,7 +177,7 @@ fn not_announced_reasons<'a>(
         return state
             .cluster
             .services()
-            .map(|service| (&service.key, without_remedy(ServiceCause::Starting, why.clone())))
+            .map(|service| (&service.key, (ServiceCause::Starting, without_remedy(&why))))
             .collect();
     }
     let resolver = InterfaceResolver::new(state, config);
@@ -185,7 +185,7 @@ fn not_announced_reasons<'a>(
         service_eligibility::classify_services(state.cluster.services(), &resolver, all, config);
     let without_interface = groups::interface_errors_by_service(&classified, &resolver).into_iter();
     let without_interface = without_interface
-        .map(|(key, error)| (key, without_remedy(ServiceCause::Interface, error.to_string())));
+        .map(|(key, error)| (key, (ServiceCause::Interface, without_remedy(error.to_string()))));
     let without_endpoints = classified
         .without_endpoints
         .iter()
@@ -198,18 +198,14 @@ fn not_announced_reasons<'a>(
     for eligible in &classified.announced {
         // Only what is certain: `doctor` makes this report without hearing any node.
         if let Some(why) = no_candidate_reason(eligible, |_| false, state, config) {
-            reasons.insert(&eligible.service.key, without_remedy(ServiceCause::NoCandidate, why));
+            reasons.insert(&eligible.service.key, (ServiceCause::NoCandidate, without_remedy(why)));
         }
         if let Some(pool) = &eligible.announcement().pool
             && !eligible.announcement().is_announced()
         {
             let why = format!("its pool {} has \"announce: none\"", pool.name);
-            reasons.insert(&eligible.service.key, without_remedy(ServiceCause::Ignored, why));
+            reasons.insert(&eligible.service.key, (ServiceCause::Ignored, without_remedy(why)));
         }
     }
     reasons
-}
-
-fn without_remedy(cause: ServiceCause, why: String) -> (ServiceCause, NodeProblem) {
-    (cause, NodeProblem::new(ProblemKind::NotAnnounced, why))
 }

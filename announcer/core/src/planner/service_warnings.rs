@@ -135,7 +135,7 @@ pub(super) fn not_announced_warning(
     config: &Config,
 ) -> Option<ServiceWarning> {
     use NotAnnouncedReason as Cause;
-    let detail = || reason.explanation(service, &config.class);
+    let detail = || reason.problem(service, &config.class).to_string();
     Some(match reason {
         Cause::Ignored
         | Cause::ForeignClass

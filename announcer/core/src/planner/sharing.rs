@@ -15,6 +15,7 @@ use std::sync::Arc;
 use types::address::Vip;
 use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};
 use types::kubernetes::{Service, ServiceKey, ServicePort, TrafficPolicy};
+use types::node_status::problem::NodeProblem;
 use types::placement::known_pools::AnnouncedPool;
 
 /// Longest chain of namespaces that each use an address of the next.
@@ -150,7 +151,7 @@ fn shared_addresses<'a, 'b>(requesters: &'b [Requester<'a>]) -> Vec<(Vip, Vec<&'
 pub(super) fn conflicts<'a>(
     requesters: &[Requester<'a>],
     is_isolated: bool,
-) -> BTreeMap<&'a ServiceKey, String> {
+) -> BTreeMap<&'a ServiceKey, NodeProblem> {
     let mut shared = shared_addresses(requesters);
     for (vip, rivals) in &mut shared {
         let ours = rivals.iter().filter(|rival| !rival.is_followed);
@@ -172,8 +173,8 @@ pub(super) fn conflicts<'a>(
                 if refused.contains_key(rival.key()) {
                     continue;
                 }
-                if let Some(detail) = users.conflict(*vip, rival, is_isolated) {
-                    refused.insert(rival.key(), detail);
+                if let Some(problem) = users.conflict(*vip, rival, is_isolated) {
+                    refused.insert(rival.key(), problem);
                 } else if !only_in_use || rival.service.has_in_status(*vip) {
                     users.add(rival);
                 }
@@ -196,18 +197,22 @@ impl<'a> AddressUsers<'a> {
         self.by_port.extend(user.service.ports.iter().map(|port| (*port, user.key())));
     }
 
-    fn conflict(&self, vip: Vip, rival: &Requester<'_>, is_isolated: bool) -> Option<String> {
+    fn conflict(&self, vip: Vip, rival: &Requester<'_>, is_isolated: bool) -> Option<NodeProblem> {
         let first = self.first?;
         if is_isolated && first.namespace != rival.key().namespace {
-            return Some(format!(
-                "{vip} is already used in another namespace, use another address"
+            return Some(NodeProblem::not_announced(
+                format!("{vip} is already used in another namespace"),
+                "use another address",
             ));
         }
         for port in rival.service.ports.iter() {
             if let Some(other) = self.by_port.get(port) {
-                return Some(format!(
-                    "{vip}, {} port {} is already used by Service {other}, use another address or port",
-                    port.protocol, port.port
+                return Some(NodeProblem::not_announced(
+                    format!(
+                        "{vip}, {} port {} is already used by Service {other}",
+                        port.protocol, port.port
+                    ),
+                    "use another address or port",
                 ));
             }
         }
@@ -309,7 +314,7 @@ pub(super) fn placements(
     requesters: &[Requester<'_>],
     resolver: &InterfaceResolver<'_>,
     config: &Config,
-) -> Vec<Result<Placement, String>> {
+) -> Vec<Result<Placement, NodeProblem>> {
     let mut sharing = Sharing::new(requesters);
     let units = sharing.units(requesters);
     let mut groups = sharing.groups_by_unit(&units, resolver, config);
@@ -465,7 +470,7 @@ impl<'a, 'b> Sharing<'a, 'b> {
         groups: &BTreeMap<&'a ServiceKey, UnitGroup>,
         resolver: &InterfaceResolver<'_>,
         config: &Config,
-    ) -> Result<Placement, String> {
+    ) -> Result<Placement, NodeProblem> {
         let unit_key = self.unit_of.root(requester.key());
         let group = groups.get(unit_key).cloned().unwrap_or_else(|| UnitGroup {
             key: default_group_key(config),
@@ -478,9 +483,11 @@ impl<'a, 'b> Sharing<'a, 'b> {
             let host = first.requester.key();
             // A Service is in one group, and must not join two groups of other namespaces into one.
             if groups.get(self.unit_of.root(host)).is_none_or(|of_host| of_host.key != group.key) {
-                return Err(format!(
-                    "cannot share {vip} with Service {host}, because this Service's other addresses are in another VIP group: use \
-                     another address"
+                return Err(NodeProblem::not_announced(
+                    format!(
+                        "cannot share {vip} with Service {host}, because this Service's other addresses are in another VIP group"
+                    ),
+                    "use another address",
                 ));
             }
             of_other_namespaces.push(vip);

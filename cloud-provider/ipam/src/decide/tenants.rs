@@ -16,8 +16,8 @@ pub(crate) fn lacks_tenant_pools(ipam: &IpamState) -> bool {
 /// Returns the refusal if the namespace of `service` may not have `vip`.
 pub(crate) fn tenant_refusal(ipam: &IpamState, service: &Service, vip: Vip) -> Option<Refusal> {
     let pools = ipam.pools.as_ref().filter(|_| ipam.isolation == Isolation::WithPools)?;
-    let message = check_address(service, vip, pools).err()?;
-    Some(Refusal::new(Reason::NotAllowed, message))
+    let problem = check_address(service, vip, pools).err()?;
+    Some(Refusal::new(Reason::NotAllowed, problem.to_string()))
 }
 
 /// Returns whether both must not have the same address, whatever their ports are.

@@ -32,6 +32,11 @@ impl NodeProblem {
         Self { kind, subject: String::new(), cause: cause.into(), remedy: remedy.into() }
     }
 
+    /// Creates the reason why no node announces a Service.
+    pub fn not_announced(cause: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self::with_remedy(ProblemKind::NotAnnounced, cause, remedy)
+    }
+
     /// Sets its subject.
     #[must_use]
     pub fn about(self, subject: &impl ToString) -> Self {
@@ -69,7 +74,7 @@ pub enum ProblemKind {
     LoadBalancer,
     /// Nodes get no traffic by direct server return.
     Dsr,
-    /// The same, because the administrator has taken them out of service.
+    /// Nodes get no traffic by direct server return, because they are cordoned or excluded.
     DsrExcluded,
     /// Pods do not connect from the address of their Service.
     Egress,
@@ -85,9 +90,7 @@ pub enum ProblemKind {
 impl ProblemKind {
     const fn general_remedy(self) -> &'static str {
         match self {
-            Self::FailedCheck => {
-                "check that this component runs and that kube-vip can reach it; see the log of kube-vip"
-            }
+            Self::FailedCheck => "see the log of kube-vip",
             Self::PacketLoss => "compare \"kube-vip status\" of all nodes to find the link",
             Self::BgpPeer => "see the finding \"bgp\", or \"kube-vip bgp\"",
             Self::CloudAssignment => {

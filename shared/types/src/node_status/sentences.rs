@@ -1,4 +1,4 @@
-//! Reads the sentences by which versions up to 0.6.0 tell their problems in the status.
+//! Reads the sentences by which versions up to 0.6.0 tell their problems, in the status and in `doctor`.
 
 use crate::annotations::EXCLUDE_NODE_LABEL;
 use crate::message_formats::{
@@ -6,6 +6,7 @@ use crate::message_formats::{
 };
 use crate::node_status::Status;
 use crate::node_status::problem::{NodeProblem, ProblemKind};
+use std::net::IpAddr;
 
 const NOTE_PREFIXES: [(&str, ProblemKind); 3] = [
     (FAILED_CHECK_PREFIX, ProblemKind::FailedCheck),
@@ -62,6 +63,12 @@ pub fn problems_of(status: &Status) -> Vec<NodeProblem> {
         );
     }
     problems
+}
+
+/// Returns the addresses in the `message` of a finding of `doctor`.
+#[must_use]
+pub fn addresses_in(message: &str) -> Vec<IpAddr> {
+    message.split([' ', ',', ';']).filter_map(|word| word.parse().ok()).collect()
 }
 
 fn split(kind: ProblemKind, text: &str, separator: &str) -> NodeProblem {

@@ -8,10 +8,12 @@ use crate::address::Vip;
 use crate::annotations::ANNOUNCED_BY_POOL;
 use crate::kubernetes::{ObjectKey, Service, ServiceKey};
 use crate::labels::Selector;
+use crate::node_status::problem::NodeProblem;
 use crate::placement::kept_addresses::KeptAddresses;
 use crate::pools::{
     NAMED_POOL_PREFIX, NamedPeer, ParsePoolsError, PoolAnnouncement, PoolRules, Pools, pool_name,
 };
+use crate::tenants::REQUEST_ANOTHER;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -290,15 +292,21 @@ impl KnownPools {
         obstacle: Obstacle<'_>,
         service: &Service,
         config_map: &ObjectKey,
-    ) -> String {
+    ) -> NodeProblem {
         match obstacle {
-            Obstacle::PoolUnknown(vip) => self.withheld_message(service, vip, config_map),
-            Obstacle::OtherNamespace { vip, pool } => format!(
-                "{vip} is in {NAMED_POOL_PREFIX}{pool}, which is not for namespace {}: request another address, or none",
-                service.key.namespace
+            Obstacle::PoolUnknown(vip) => self.withheld_problem(service, vip, config_map),
+            Obstacle::OtherNamespace { vip, pool } => NodeProblem::not_announced(
+                format!(
+                    "{vip} is in {NAMED_POOL_PREFIX}{pool}, which is not for namespace {}",
+                    service.key.namespace
+                ),
+                REQUEST_ANOTHER,
             ),
-            Obstacle::SeveralPools { vip, pool, other } => format!(
-                "{vip} is announced as {NAMED_POOL_PREFIX}{pool} says, and {other} is not in that pool: use addresses of one pool, or two Services"
+            Obstacle::SeveralPools { vip, pool, other } => NodeProblem::not_announced(
+                format!(
+                    "{vip} is announced as {NAMED_POOL_PREFIX}{pool} says, and {other} is not in that pool"
+                ),
+                "use addresses of one pool, or two Services",
             ),
         }
     }
@@ -372,34 +380,32 @@ impl KnownPools {
         Some(valid.pool.name.as_str())
     }
 
-    fn withheld_message(&self, service: &Service, vip: Vip, config_map: &ObjectKey) -> String {
-        let cause = match (self.answer, self.invalid_pool_of(vip)) {
-            (Answer::NotYet | Answer::Forbidden, _) => format!(
-                "kube-vip cannot read the ConfigMap {config_map}: ask the administrator to grant list and watch on that ConfigMap, or to check the log of kube-vip"
+    fn withheld_problem(&self, service: &Service, vip: Vip, config_map: &ObjectKey) -> NodeProblem {
+        let or_defaults =
+            format!("or remove the annotation {ANNOUNCED_BY_POOL} to use the default settings");
+        let (cause, remedy) = match (self.answer, self.invalid_pool_of(vip), service.pool_record()) {
+            (Answer::NotYet | Answer::Forbidden, ..) => (
+                format!("kube-vip cannot read the ConfigMap {config_map}"),
+                "ask the administrator to grant list and watch on that ConfigMap, or to check the log of kube-vip".to_owned(),
             ),
-            (Answer::Missing, _) => format!(
-                "the ConfigMap {config_map} does not exist: restore it, or give kube-vip the KUBEVIP_NAMESPACE and KUBEVIP_CONFIG_MAP of the cloud provider"
+            (Answer::Missing, ..) => (
+                format!("the ConfigMap {config_map} does not exist"),
+                "restore it, or give kube-vip the KUBEVIP_NAMESPACE and KUBEVIP_CONFIG_MAP of the cloud provider".to_owned(),
             ),
-            (Answer::Found, Some(error)) => {
-                format!("that pool is invalid: ask the administrator to correct {error}")
-            }
-            (Answer::Found, None) => format!(
-                "{}, or remove the annotation {ANNOUNCED_BY_POOL} to use the default settings",
-                self.missing_pool_message(service, config_map)
+            (Answer::Found, Some(error), _) => (
+                "that pool is invalid".to_owned(),
+                format!("ask the administrator to correct {error}"),
+            ),
+            (Answer::Found, None, Some(record)) if self.latest.named(&record.pool).is_none() => (
+                format!("the ConfigMap {config_map} has no key {NAMED_POOL_PREFIX}{} any more", record.pool),
+                format!("restore that key, {or_defaults}"),
+            ),
+            (Answer::Found, None, _) => (
+                format!("no pool of the ConfigMap {config_map} has it now"),
+                format!("add it to its pool again, {or_defaults}"),
             ),
         };
-        format!("{vip} is from a pool with announcement fields, but {cause}")
-    }
-
-    fn missing_pool_message(&self, service: &Service, config_map: &ObjectKey) -> String {
-        match service.pool_record() {
-            Some(record) if self.latest.named(&record.pool).is_none() => format!(
-                "the ConfigMap {config_map} has no key {NAMED_POOL_PREFIX}{} any more: restore that key",
-                record.pool
-            ),
-            _ => format!(
-                "no pool of the ConfigMap {config_map} has it now: add it to its pool again"
-            ),
-        }
+        let cause = format!("{vip} is from a pool with announcement fields, but {cause}");
+        NodeProblem::not_announced(cause, remedy)
     }
 }

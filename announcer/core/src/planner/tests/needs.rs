@@ -49,6 +49,19 @@ fn failed_check_is_in_readiness_and_status_with_its_reason() {
 }
 
 #[test]
+fn failed_check_has_the_remedy_of_what_is_missing() {
+    for (need, remedy) in [
+        (Need::ClusterLink, "check the cable"),
+        (Need::BgpSession, "kube-vip bgp"),
+        (Need::Api, "check the API servers"),
+    ] {
+        let state = checked([HealthEvent::AccessChanged(need, Access::Lost)]);
+        let [problem] = service_report(&state, &config()).problems.try_into().unwrap();
+        assert!(problem.remedy.contains(remedy), "{problem:?}");
+    }
+}
+
+#[test]
 fn node_with_peers_is_not_ready_before_its_sessions_are_checked() {
     let config = config_for_all_nodes();
     let reason = |state: PlannerState| not_ready_reason(&state.common, &plan(&state, &config));

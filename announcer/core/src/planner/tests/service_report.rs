@@ -52,9 +52,9 @@ fn advice_about_a_class_fits_the_default_of_the_cloud_provider() {
     (config.class.name, config.class.accept_unset) = ("ours".to_owned(), true);
     let foreign = Service { load_balancer_class: Some("other".to_owned()), ..service("a", "") };
     let reason = crate::model::problems::NotAnnouncedReason::ForeignClass;
-    assert!(reason.explanation(&foreign, &config.class).contains("without a class"));
+    assert!(reason.problem(&foreign, &config.class).remedy.contains("without a class"));
     config.class.accept_unset = false;
-    assert!(reason.explanation(&foreign, &config.class).contains("with class ours"));
+    assert!(reason.problem(&foreign, &config.class).remedy.contains("with class ours"));
 }
 
 #[test]
