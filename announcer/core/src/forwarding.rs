@@ -51,7 +51,7 @@ const HANDOVER_TIME: Duration = Duration::from_secs(1);
 /// Time after the last hello of a replaced owner in which unknown segments are dropped, and not reset. A client repeats them at
 /// doubling intervals, so within 2 s it finds the former owner or gets the reset.
 const RESET_DELAY: Duration = Duration::from_millis(1_100);
-/// Most VIPs that get the [`RESET_DELAY`]. Each makes the table larger, and no address is added before that is written.
+/// Most VIPs that get the [`RESET_DELAY`]. These VIPs are added only after the table is written, which takes longer with each.
 const MAX_AWAITING_VIPS: usize = 1_000;
 /// Time for which rules are kept after this node has left a ring: a node whose process restarts goes on sending to it.
 const LEAVE_TIME: Duration = MAX_SILENCE;
