@@ -25,7 +25,8 @@ case ${1:-} in
   0.3.0) COMMIT=e6de102 ;;
   0.4.0) COMMIT=f6c5406 ;;
   0.5.0) COMMIT=d2c65eb ;;
-  0.6.0 | last) COMMIT=c7c8e1f ;;
+  0.6.0) COMMIT=c7c8e1f ;;
+  0.7.0 | last) COMMIT=8c18666 ;;
   *)
     echo "released.sh: no version \"${1:-}\" was released" >&2
     exit 2
@@ -81,6 +82,12 @@ if [[ ! -e $CACHE/$COMMIT ]]; then
     # a layer is an archive in the archive
     tar -xOf "$NEW/$program.tar" --wildcards '*.tar' | tar -x --ignore-zeros -C "$NEW" "$program"
   done
+  # No image has the plugin. Only a recording needs it.
+  PLUGIN_ARCHIVE=${KUBE_VIP_RELEASED:-/nowhere}/$COMMIT/$PLUGIN.xz
+  if [[ -r $PLUGIN_ARCHIVE ]]; then
+    xz --decompress --stdout "$PLUGIN_ARCHIVE" >"$NEW/$PLUGIN"
+    chmod +x "$NEW/$PLUGIN"
+  fi
   mv "$NEW" "$CACHE/$COMMIT"
 fi
 echo "$CACHE/$COMMIT"

@@ -26,6 +26,8 @@ const ANNOUNCER_VALUES: &[&str] = &[
     "fullnameOverride=lb,namespaceOverride=net",
     "serviceAccount.create=false,serviceAccount.name=own",
     "image.repository=registry.example.com/kube-vip,image.tag=v1",
+    "env.svc_leasename=shop/lock,env.cp_enable=true,config.address=192.0.2.40",
+    "dashboard.enabled=true,dashboard.labels.a=marker,dashboard.annotations.a=marker",
 ];
 const PROVIDER_VALUES: &[&str] = &[
     "",
@@ -34,7 +36,27 @@ const PROVIDER_VALUES: &[&str] = &[
     "extraEnv.tenant_isolation=true",
     "replicasCount=1",
     "nameOverride=provider",
+    "namespaceOverride=net",
+    "extraArgs.leader-elect-resource-namespace=shop",
 ];
+const VALUES_OF_BOTH: &[&str] = &[
+    "commonLabels.a=marker",
+    "podLabels.a=marker,podAnnotations.a=marker",
+    "podSecurityContext.seLinuxOptions.type=marker,securityContext.seLinuxOptions.type=marker",
+    "podMonitor.enabled=true,podMonitor.labels.a=marker,podMonitor.annotations.a=marker",
+    "prometheusRule.enabled=true,prometheusRule.labels.a=marker,prometheusRule.annotations.a=marker",
+];
+/// The end of a fact about a field that has the value `marker`. Those fields show where a value of the chart arrives.
+const MARKED: &str = " = \"marker\"";
+
+/// Adds the name of `object`, and its fields with the marker.
+fn add_object(facts: &mut Facts, source: &str, object: &Value) {
+    let name = format!("{source} has {} {}", object["kind"], object["metadata"]["name"]);
+    let mut fields = Facts::about("");
+    fields.add_values(&name, object);
+    facts.extend(fields.lines().filter(|line| line.ends_with(MARKED)).map(str::to_owned));
+    facts.add(name);
+}
 
 #[tokio::test]
 async fn chart_values_of_every_release_render() -> Result<()> {
@@ -47,7 +69,7 @@ async fn chart_values_of_every_release_render() -> Result<()> {
     for (chart, all_values) in
         [("kube-vip", ANNOUNCER_VALUES), ("kube-vip-cloud-provider", PROVIDER_VALUES)]
     {
-        for values in all_values {
+        for values in all_values.iter().chain(VALUES_OF_BOTH) {
             let mut command = Command::new(helm.trim());
             command
                 .args([
@@ -63,12 +85,20 @@ async fn chart_values_of_every_release_render() -> Result<()> {
             let objects: Vec<Option<Value>> =
                 serde_saphyr::from_multiple(&run(command).await?.stdout)?;
             for object in objects.into_iter().flatten() {
-                facts.add(format!(
-                    "{chart} [{values}] has {} {}",
-                    object["kind"], object["metadata"]["name"]
-                ));
+                add_object(&mut facts, &format!("{chart} [{values}]"), &object);
             }
         }
+    }
+    facts.settle()
+}
+
+/// Users patch these objects by name, to give them the labels that their Prometheus selects.
+#[test]
+fn objects_for_the_prometheus_operator_keep_their_names() -> Result<()> {
+    let text = std::fs::read_to_string(root().join("manifests/monitoring/operator.yaml"))?;
+    let mut facts = Facts::about("monitoring");
+    for object in serde_saphyr::from_multiple::<Value>(&text)? {
+        add_object(&mut facts, "operator.yaml", &object);
     }
     facts.settle()
 }

@@ -293,12 +293,26 @@ fn names() -> Result<BTreeSet<(Place, String)>> {
     Ok(names)
 }
 
+/// Returns what the program takes `name` for. The sample in the `last` recording comes first, which saves most starts of the program.
+async fn understood(place: Place, name: &str, last: &BTreeSet<String>) -> Result<Option<String>> {
+    let kind = format!("{place:?}").to_lowercase();
+    let is_recorded = |sample: &&str| {
+        let beginning = format!("{kind} {name} {sample} is ");
+        last.iter().any(|fact| fact.starts_with(&beginning))
+    };
+    let recorded = Vec::from_iter(SAMPLES.into_iter().filter(is_recorded));
+    match try_samples(place, name, &recorded).await? {
+        Some(fact) => Ok(Some(fact)),
+        None => try_samples(place, name, &SAMPLES).await,
+    }
+}
+
 /// Says `name` at `place` with one sample after the other, until the program takes it; then what it took it for.
-async fn understood(place: Place, name: &str) -> Result<Option<String>> {
+async fn try_samples(place: Place, name: &str, samples: &[&str]) -> Result<Option<String>> {
     for around in AROUND {
         // What is said twice tells nothing.
         let around: Vec<_> = around.iter().copied().filter(|(other, _)| *other != name).collect();
-        for sample in SAMPLES {
+        for sample in samples {
             let (ended, from) = said(place, name, sample, &around).await?;
             if !ended.status.success() {
                 continue;
@@ -355,8 +369,9 @@ async fn said(
 #[tokio::test]
 async fn setting_names_match_recording() -> Result<()> {
     let mut facts = facts_about("names").await?;
+    let last = &read(tests::released::LAST, "names")?;
     let all: Vec<_> = iter(names()?)
-        .map(|(place, name)| async move { understood(place, &name).await })
+        .map(|(place, name)| async move { understood(place, &name, last).await })
         .buffer_unordered(AT_ONCE)
         .try_collect()
         .await?;
@@ -391,6 +406,10 @@ const VALUES: [(&str, &[&str]); 21] = [
             "192.0.2.1:65001:secret:true:1179",
             "192.0.2.1:65001,192.0.2.2:65002",
             "[2001:db8::1]:65001",
+            "192.0.2.1:65001::::ttl-security=1;next-hop=192.0.2.9;graceful-notification=true",
+            "192.0.2.1:65001::::ttl_security=1;next_hop=192.0.2.9;graceful_notification=true",
+            "192.0.2.1:65001::::local-preference=200",
+            "192.0.2.1:65001::::local_pref=200",
             "[{\"address\": \"192.0.2.1\", \"as\": 65001}]",
         ],
     ),

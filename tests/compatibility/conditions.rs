@@ -23,12 +23,12 @@ const CONTROL_PLANE_LEASE: &str = "plndr-cp-lock";
 const PARSED_BEGINNINGS: [&str; 3] =
     ["cloud provider: ", "it has no address: ", "another host answers for 198.18.0.121: "];
 
-fn conditions_of(service: &Service) -> Value {
+pub(crate) fn conditions_of(service: &Service) -> Value {
     json!(service.status.as_ref().and_then(|status| status.conditions.as_ref()))
 }
 
 /// Returns `service` as soon as it has a condition for each of `reasons`.
-async fn await_reasons(service: &TestService, reasons: &[&str]) -> Result<Service> {
+pub(crate) async fn await_reasons(service: &TestService, reasons: &[&str]) -> Result<Service> {
     let with_all = |now: &Service| {
         let conditions = now.status.as_ref()?.conditions.as_ref()?;
         for reason in reasons {
@@ -40,7 +40,7 @@ async fn await_reasons(service: &TestService, reasons: &[&str]) -> Result<Servic
 }
 
 /// Adds all that programs read in `conditions`.
-fn add_parsed_parts(facts: &mut Facts, name: &str, conditions: &Value) {
+pub(crate) fn add_parsed_parts(facts: &mut Facts, name: &str, conditions: &Value) {
     add_conditions(facts, name, conditions);
     for condition in conditions.as_array().into_iter().flatten() {
         if condition["type"] != READY {

@@ -22,6 +22,8 @@
 //!   plugin.rs         flags, JSON and exit statuses of kubectl vip, on the test cluster
 //!   routed_node.rs    /summary, loop tables, host routes, BGP timers, Leases of a node, router-config and cleanup
 //!   packet_loss.rs    the lossy nodes of hellos
+//!   problems.rs       the problems in the JSON of status and doctor, and the condition for a missing right
+//!   paused_owner.rs   the nftables set with which a successor holds resets back for a silent owner
 //!   charts.rs         values of the charts that render without a cluster, and the names of their objects
 //!   edited_services.rs  no upgrade moves a Service, whatever was edited before
 //!   reference.rs      all documented metrics, annotations and reasons of Events
@@ -56,9 +58,11 @@ mod lost_nodes;
 mod named_pools;
 mod objects;
 mod packet_loss;
+mod paused_owner;
 mod peers;
 mod plugin;
 mod pool_announcements;
+mod problems;
 mod raft;
 mod reference;
 mod routed_node;

@@ -4,6 +4,7 @@
 use crate::datagrams::{Datagrams, KEY, recorded_hellos};
 use crate::facts::recording;
 use crate::objects::await_event;
+use announcer_core::model::hello::Hello;
 use anyhow::{Result, ensure};
 use tests::l2_cluster::BareSegment;
 use tests::local::ScratchFile;
@@ -25,5 +26,10 @@ async fn recorded_hellos_name_lossy_nodes() -> Result<()> {
     }
     let hellos = recorded_hellos("signed-hellos/lossy-nodes.json")?;
     ensure!(hellos.iter().any(|hello| !hello.lossy_nodes.is_empty()), "{hellos:?}");
+    // Since 0.7.0 a sender names itself, which keeps an owner of 0.6.0 from handing over. It also sets the flag F.
+    let names_itself = |hello: &Hello| {
+        hello.lossy_nodes.iter().any(|lossy| lossy.node == (&hello.sender.node).into())
+    };
+    ensure!(hellos.iter().any(|hello| names_itself(hello) && hello.fence_yields), "{hellos:?}");
     Ok(())
 }

@@ -16,9 +16,12 @@ use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::BareSegment;
 use tests::local::{ScratchFile, program, root};
 use tests::process::{output, run};
+use tests::released::LAST;
 use tests::routed_segment::{ROUTER, VIP, start_frr};
 use tests::segment::carrying;
 
+const SERVICES_FILE: &str = "announcer.yaml";
+const CONTROL_PLANE_FILE: &str = "control-plane-rbac.yaml";
 const CONTROL_PLANE: &str = "--controlplane --address 198.18.0.200 --taint";
 const AS_ANNOUNCER: &str = "--as=system:serviceaccount:kube-system:kube-vip";
 
@@ -150,8 +153,8 @@ async fn check_layer2(roles: &str, flags: &str) -> Result<BareSegment> {
     Ok(segment)
 }
 
-async fn check_bgp_and_routing_table(roles: &str) -> Result<()> {
-    let mut segment = segment_with_roles(roles).await?;
+async fn serves_bgp_and_routing_table(roles: Roles) -> Result<()> {
+    let mut segment = segment_with_roles(&roles.manifest(SERVICES_FILE)?).await?;
     let web = create_local_service(&segment, VIP).await?;
     let _router = start_frr(&segment, "").await?;
     start_printed(
@@ -188,15 +191,19 @@ async fn await_control_plane(segment: &BareSegment) -> Result<()> {
     .await
 }
 
-async fn check_services_and_control_plane(roles: &str) -> Result<()> {
+async fn serves_services_and_control_plane_in_layer_2(roles: Roles) -> Result<()> {
     let flags = format!("--arp --services --servicesElection {CONTROL_PLANE}");
-    await_control_plane(&check_layer2(roles, &flags).await?).await
+    await_control_plane(&check_layer2(&roles.manifest(SERVICES_FILE)?, &flags).await?).await
 }
 
-async fn check_control_plane_alone(roles: &str) -> Result<()> {
-    let mut segment = segment_with_roles(roles).await?;
+async fn serves_control_plane_alone(roles: Roles) -> Result<()> {
+    let mut segment = segment_with_roles(&roles.manifest(CONTROL_PLANE_FILE)?).await?;
     start_printed(&mut segment, &format!("--arp --leaderElection {CONTROL_PLANE}")).await?;
     await_control_plane(&segment).await
+}
+
+fn recorded(version: &str, file: &str) -> Result<String> {
+    Ok(std::fs::read_to_string(root().join("tests/compatibility").join(version).join(file))?)
 }
 
 enum Roles {
@@ -208,60 +215,73 @@ impl Roles {
     /// Returns this `file` of a release. The original has one role for all uses.
     fn manifest(&self, file: &str) -> Result<String> {
         match self {
-            Self::Release(version) => {
-                let path = root().join("tests/compatibility").join(version).join(file);
-                Ok(std::fs::read_to_string(path)?)
-            }
+            Self::Release(version) => recorded(version, file),
             Self::Original(rights) => Ok(role_of_original(rights, None)),
         }
     }
 }
 
 /// Makes a test of each mode under each of the roles. A loop would hold the API servers of all its labs until it ends.
-macro_rules! tests_of_every_mode {
-    ($($name:ident: $roles:expr,)*) => {
-        const TESTED_ROLES: &[Roles] = &[$($roles),*];
-
+macro_rules! tests_of_modes {
+    ($($name:ident: $roles:expr => $($test:ident),+;)*) => {
         $(mod $name {
             use super::*;
 
-            #[tokio::test]
-            async fn serves_services_and_control_plane_in_layer_2() -> Result<()> {
-                check_services_and_control_plane(&$roles.manifest("announcer.yaml")?).await
-            }
-
-            #[tokio::test]
-            async fn serves_bgp_and_routing_table() -> Result<()> {
-                check_bgp_and_routing_table(&$roles.manifest("announcer.yaml")?).await
-            }
-
-            #[tokio::test]
-            async fn serves_control_plane_alone() -> Result<()> {
-                check_control_plane_alone(&$roles.manifest("control-plane-rbac.yaml")?).await
-            }
+            $(#[tokio::test]
+            async fn $test() -> Result<()> {
+                super::$test($roles).await
+            })+
         })*
     };
 }
 
-tests_of_every_mode! {
-    release_0_1: Roles::Release("0.1.0"),
-    release_0_2: Roles::Release("0.2.0"),
-    release_0_3: Roles::Release("0.3.0"),
-    release_0_4: Roles::Release("0.4.0"),
-    release_0_5: Roles::Release("0.5.0"),
-    release_0_6: Roles::Release("0.6.0"),
-    original_with_endpoints: Roles::Original(WITH_ENDPOINTS),
-    original_with_pods: Roles::Original(WITH_PODS),
-    original_with_slices: Roles::Original(WITH_SLICES),
-    original_guide_of_2023: Roles::Original(WITH_SLICES.split_at(4).0),
-    original_guide_with_slices: Roles::Original(WITH_SLICES.split_at(5).0),
+tests_of_modes! {
+    release_0_1: Roles::Release("0.1.0") =>
+        serves_services_and_control_plane_in_layer_2, serves_bgp_and_routing_table, serves_control_plane_alone;
+    release_0_3: Roles::Release("0.3.0") =>
+        serves_services_and_control_plane_in_layer_2, serves_bgp_and_routing_table;
+    last_release: Roles::Release(LAST) =>
+        serves_services_and_control_plane_in_layer_2, serves_bgp_and_routing_table, serves_control_plane_alone;
+    original_with_endpoints: Roles::Original(WITH_ENDPOINTS) =>
+        serves_services_and_control_plane_in_layer_2, serves_bgp_and_routing_table, serves_control_plane_alone;
+    original_with_pods: Roles::Original(WITH_PODS) =>
+        serves_services_and_control_plane_in_layer_2, serves_bgp_and_routing_table, serves_control_plane_alone;
+    original_with_slices: Roles::Original(WITH_SLICES) =>
+        serves_services_and_control_plane_in_layer_2, serves_bgp_and_routing_table, serves_control_plane_alone;
+    original_guide_of_2023: Roles::Original(WITH_SLICES.split_at(4).0) =>
+        serves_services_and_control_plane_in_layer_2, serves_bgp_and_routing_table, serves_control_plane_alone;
+    original_guide_with_slices: Roles::Original(WITH_SLICES.split_at(5).0) =>
+        serves_services_and_control_plane_in_layer_2, serves_bgp_and_routing_table, serves_control_plane_alone;
 }
 
+/// Returns the accounts, roles and bindings in `file` of a release.
+fn access_objects(version: &str, file: &str) -> Result<Vec<Value>> {
+    let mut objects: Vec<Value> = serde_saphyr::from_multiple(&recorded(version, file)?)?;
+    objects.retain(|object| object["kind"] != "DaemonSet");
+    Ok(objects)
+}
+
+/// A release needs no labs of its own while its roles equal those of one in the list above.
 #[test]
-fn roles_of_the_last_release_are_tested() {
-    assert!(
-        TESTED_ROLES.iter().any(|roles| matches!(roles, Roles::Release(tests::released::LAST)))
-    );
+fn every_release_has_the_roles_of_a_tested_one() -> Result<()> {
+    let tested: [(&str, &[&str]); 2] =
+        [(SERVICES_FILE, &["0.1.0", "0.3.0", LAST]), (CONTROL_PLANE_FILE, &["0.1.0", LAST])];
+    for entry in std::fs::read_dir(root().join("tests/compatibility"))? {
+        let entry = entry?;
+        if !entry.path().is_dir() {
+            continue;
+        }
+        let version = entry.file_name().to_string_lossy().into_owned();
+        for (file, releases) in tested {
+            let known = releases.iter().map(|release| access_objects(release, file));
+            let known = known.collect::<Result<Vec<_>>>()?;
+            ensure!(
+                known.contains(&access_objects(&version, file)?),
+                "no lab has the roles of {version}/{file}"
+            );
+        }
+    }
+    Ok(())
 }
 
 #[tokio::test]

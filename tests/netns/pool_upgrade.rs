@@ -315,6 +315,11 @@ async fn upgrade_and_rollback_keep_the_addresses_of_named_pools() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn upgrade_from_0_6_0_and_rollback_keep_the_addresses_of_named_pools() -> Result<()> {
+    roll_from("0.6.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_from_0_5_0_and_rollback_keep_the_addresses_of_named_pools() -> Result<()> {
     roll_from("0.5.0").await
 }

@@ -12,7 +12,7 @@ use tokio::process::Command;
 use types::annotations::{ALLOCATION, LOADBALANCER_IPS};
 
 /// The last one. A test that needs an older one has that in its name, as `0_2_0`, and runs in `make soak`.
-pub const LAST: &str = "0.6.0";
+pub const LAST: &str = "0.7.0";
 
 /// The folder with the programs and images of `version`.
 ///

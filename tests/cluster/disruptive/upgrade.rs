@@ -25,6 +25,7 @@ use tests::lan::Lan;
 use tests::local::root;
 use tests::released;
 use tests::segment::address_history::{AddressHistory, AddressRecorder, only_holder};
+use tests::segment::echo_clients::{self, EchoClients};
 use types::annotations::{
     DHCP_LEASE, DSR, EGRESS, FORWARD_UPNP, LEASE_NAME, LOADBALANCER_IPS, PORT_MAPPINGS, VIP_HOST,
 };
@@ -480,13 +481,19 @@ async fn provider_upgrade_and_rollback_keep_addresses() -> Result<()> {
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), pool).await?;
     let both = json!({"spec": {"ipFamilyPolicy": "RequireDualStack"}});
     let mut kept: Vec<(TestService, Value)> = Vec::new();
+    let mut clients = EchoClients::default();
     for (manifests, name) in [(today(), "first"), (released(), "second"), (today(), "third")] {
         apply(&manifests.join("cloud-provider.yaml")).await?;
         cluster.await_cloud_provider().await?;
         // Whoever leads now gives this one an address that none of the others has.
-        let service = workspace.create(NewService::called(name).with(&both)).await?;
+        let service = workspace.create(NewService::called(name).with_echo().with(&both)).await?;
         let addresses = service.addresses_within(LATER).await?;
         service.await_no_problem(LATER).await?;
+        for address in &addresses {
+            let attempt = || echo_clients::connect(&cluster.bed, CLIENT, *address);
+            wait::answer("the rules of kube-proxy", LATER, attempt).await?;
+        }
+        clients.open(&cluster.bed, CLIENT, &addresses, 1).await?;
         for (earlier, before) in &mut kept {
             released::expect_record(earlier, &mut before[0]).await?;
             let now = allocation(&earlier.now().await?);
@@ -496,7 +503,9 @@ async fn provider_upgrade_and_rollback_keep_addresses() -> Result<()> {
                 others.iter().all(|address| !addresses.contains(address)),
                 "{others:?} and {addresses:?}"
             );
+            clients.open(&cluster.bed, CLIENT, &others, 1).await?;
         }
+        clients.ensure_kept(&format!("the start of the {name} provider")).await?;
         let now = allocation(&service.now().await?);
         kept.push((service, now));
     }

@@ -99,6 +99,11 @@ async fn node_of_the_last_release_needs_no_fallback() -> Result<()> {
 }
 
 #[tokio::test]
+async fn node_of_0_6_0_needs_no_fallback() -> Result<()> {
+    shares_with_node_of("0.6.0").await
+}
+
+#[tokio::test]
 async fn node_of_0_5_0_needs_no_fallback() -> Result<()> {
     shares_with_node_of("0.5.0").await
 }

@@ -27,18 +27,9 @@ async fn start_nodes(segment: &mut BareSegment) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn loss_is_reported_with_both_ends_and_moves_nothing_also_from_0_6_0() -> Result<()> {
-    let mut older = BareSegment::with_slow_hellos(3).await?;
-    older.program = Some(released::folder("0.6.0").await?.join("kube-vip"));
-    start_nodes(&mut older).await?;
-    // It begins earlier, so that owner would have handed over when today's reports its loss.
-    let _older_fault = older.drop_frames(LOSS).await?;
-    let mut segment = BareSegment::with_slow_hellos(3).await?;
-    start_nodes(&mut segment).await?;
-    let _fault = segment.drop_frames(LOSS).await?;
-
-    await_note(&segment, "n1", "many frames from n2, n3 to n1 are lost").await?;
+/// Waits for the note and the Event that name both ends of the path.
+async fn await_report(segment: &BareSegment) -> Result<()> {
+    await_note(segment, "n1", "many frames from n2, n3 to n1 are lost").await?;
     let events: Api<Event> = Api::all(segment.api.client.clone());
     wait::answer("the Event", LATER, || async {
         let warnings =
@@ -50,16 +41,39 @@ async fn loss_is_reported_with_both_ends_and_moves_nothing_also_from_0_6_0() -> 
         );
         Ok(())
     })
-    .await?;
-    for lab in [&mut segment, &mut older] {
-        let members = lab.status_of("n1").await?.members;
-        ensure!(
-            members.iter().filter(|member| member.loss_percent >= 10).count() == 2,
-            "{members:?}"
-        );
-        ensure_no_takeover(lab, "n2")?;
-        ensure_no_takeover(lab, "n3")?;
-    }
+    .await
+}
+
+/// Checks that the owner has noticed the loss from both standbys, and that neither has taken over.
+async fn ensure_loss_without_takeover(segment: &mut BareSegment) -> Result<()> {
+    let members = segment.status_of("n1").await?.members;
+    ensure!(members.iter().filter(|member| member.loss_percent >= 10).count() == 2, "{members:?}");
+    ensure_no_takeover(segment, "n2")?;
+    ensure_no_takeover(segment, "n3")
+}
+
+#[tokio::test]
+async fn loss_moves_nothing_from_an_owner_of_0_6_0() -> Result<()> {
+    let mut older = BareSegment::with_slow_hellos(3).await?;
+    older.program = Some(released::folder("0.6.0").await?.join("kube-vip"));
+    start_nodes(&mut older).await?;
+    // It begins earlier, so that owner would have handed over when today's reports its loss.
+    let _older_fault = older.drop_frames(LOSS).await?;
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
+    start_nodes(&mut segment).await?;
+    let _fault = segment.drop_frames(LOSS).await?;
+    await_report(&segment).await?;
+    ensure_loss_without_takeover(&mut older).await
+}
+
+#[tokio::test]
+async fn loss_is_reported_with_both_ends_and_moves_nothing() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
+    start_nodes(&mut segment).await?;
+    let _fault = segment.drop_frames(LOSS).await?;
+
+    await_report(&segment).await?;
+    ensure_loss_without_takeover(&mut segment).await?;
 
     // What the Event advises.
     for node in ["n3", "n1"] {

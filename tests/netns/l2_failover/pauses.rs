@@ -24,14 +24,13 @@ pub(super) fn ensure_no_takeover(segment: &mut BareSegment, node: &str) -> Resul
     Ok(())
 }
 
-#[tokio::test]
-async fn pause_of_the_owner_moves_nothing_also_beside_the_last_release() -> Result<()> {
+async fn pause_owner_beside(version: &str) -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(3).await?;
     let _web = segment.expose("web", &VIPS, segment.nodes()).await?;
     segment.start_announcer("n1", &[])?;
     await_owner(&segment, VIPS[1], "n1").await?;
     segment.start_announcer("n2", &[])?;
-    segment.program = Some(released::folder(released::LAST).await?.join("kube-vip"));
+    segment.program = Some(released::folder(version).await?.join("kube-vip"));
     segment.start_announcer("n3", &[])?;
     let mut clients = EchoClients::default();
     clients.open(&segment, CLIENT, &VIPS, 10).await?;
@@ -41,6 +40,16 @@ async fn pause_of_the_owner_moves_nothing_also_beside_the_last_release() -> Resu
     clients.ensure_kept("a pause").await?;
     ensure_no_takeover(&mut segment, "n2")?;
     ensure_no_takeover(&mut segment, "n3")
+}
+
+#[tokio::test]
+async fn pause_of_the_owner_moves_nothing_also_beside_the_last_release() -> Result<()> {
+    pause_owner_beside(released::LAST).await
+}
+
+#[tokio::test]
+async fn pause_of_the_owner_moves_nothing_beside_0_6_0() -> Result<()> {
+    pause_owner_beside("0.6.0").await
 }
 
 /// Starts two healthy control planes, of which n1 is the owner.
@@ -94,27 +103,38 @@ async fn pause_machine_until_replaced(segment: &mut BareSegment, address: IpAddr
     await_owner(segment, address, "n2").await
 }
 
+/// Without a `release`, the successor has today's program.
+async fn keep_idle_connection_through_a_pause(release: Option<&str>) -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
+    segment.expose("web", &VIPS, segment.nodes()).await?;
+    segment.translate_like_kube_proxy(&VIPS).await?;
+    segment.start_announcer("n1", &[])?;
+    await_owner(&segment, VIPS[0], "n1").await?;
+    if let Some(version) = release {
+        segment.program = Some(released::folder(version).await?.join("kube-vip"));
+    }
+    segment.start_announcer("n2", &[])?;
+    let mut idle = connect(&segment, CLIENT, VIPS[0]).await?;
+
+    pause_machine_until_replaced(&mut segment, VIPS[0]).await?;
+    wait::answer("forwarding to n1", SOON, || async {
+        ensure!(nft(&segment, "n2", "list ruleset").await?.contains("dup to 198.18.0.11"));
+        Ok(())
+    })
+    .await?;
+    timeout(SOON, round_trip(&mut idle)).await??;
+    Ok(())
+}
+
 #[tokio::test]
 async fn idle_connection_outlasts_a_paused_machine_also_beside_the_last_release() -> Result<()> {
-    for successor in [None, Some(released::folder(released::LAST).await?.join("kube-vip"))] {
-        let mut segment = BareSegment::with_slow_hellos(2).await?;
-        segment.expose("web", &VIPS, segment.nodes()).await?;
-        segment.translate_like_kube_proxy(&VIPS).await?;
-        segment.start_announcer("n1", &[])?;
-        await_owner(&segment, VIPS[0], "n1").await?;
-        segment.program = successor;
-        segment.start_announcer("n2", &[])?;
-        let mut idle = connect(&segment, CLIENT, VIPS[0]).await?;
+    keep_idle_connection_through_a_pause(None).await?;
+    keep_idle_connection_through_a_pause(Some(released::LAST)).await
+}
 
-        pause_machine_until_replaced(&mut segment, VIPS[0]).await?;
-        wait::answer("forwarding to n1", SOON, || async {
-            ensure!(nft(&segment, "n2", "list ruleset").await?.contains("dup to 198.18.0.11"));
-            Ok(())
-        })
-        .await?;
-        timeout(SOON, round_trip(&mut idle)).await??;
-    }
-    Ok(())
+#[tokio::test]
+async fn idle_connection_outlasts_a_paused_machine_beside_0_6_0() -> Result<()> {
+    keep_idle_connection_through_a_pause(Some("0.6.0")).await
 }
 
 #[tokio::test]

@@ -72,6 +72,11 @@ async fn upgrade_without_multicast_keeps_one_owner() -> Result<()> {
 }
 
 #[tokio::test]
+async fn upgrade_from_0_6_0_without_multicast_keeps_one_owner() -> Result<()> {
+    upgrade_keeps_one_owner("0.6.0", 1).await
+}
+
+#[tokio::test]
 async fn upgrade_from_0_5_0_without_multicast_keeps_one_owner() -> Result<()> {
     upgrade_keeps_one_owner("0.5.0", 1).await
 }

@@ -130,6 +130,11 @@ async fn static_addresses_survive_upgrade_and_rollback_with_key() -> Result<()> 
 }
 
 #[tokio::test]
+async fn static_addresses_survive_upgrade_from_0_6_0_and_rollback_with_key() -> Result<()> {
+    roll_with_static_addresses("0.6.0").await
+}
+
+#[tokio::test]
 async fn static_addresses_survive_upgrade_from_0_5_0_and_rollback_with_key() -> Result<()> {
     roll_with_static_addresses("0.5.0").await
 }
@@ -152,6 +157,11 @@ async fn static_addresses_survive_upgrade_from_0_2_0_and_rollback_with_key() -> 
 #[tokio::test]
 async fn leased_address_survives_upgrade_and_rollback() -> Result<()> {
     roll_with_leased_address(released::LAST).await
+}
+
+#[tokio::test]
+async fn leased_address_survives_upgrade_from_0_6_0_and_rollback() -> Result<()> {
+    roll_with_leased_address("0.6.0").await
 }
 
 #[tokio::test]
