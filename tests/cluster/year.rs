@@ -1,48 +1,69 @@
 //! What happens to a kubeadm cluster in a year: each control plane is replaced in the order of Cluster API, then come an upgrade and new
-//! certificates. Static pods announce the API and a Service. The test prints what each step costs a client.
+//! certificates. Static pods announce the API and a Service. Each step may cost a client only what
+//! docs/guides/cluster-api-kubespray.md says.
 
 mod client;
 
 use anyhow::{Context, Result, ensure};
 use client::Client;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 use tests::cluster::{SYSTEM, apply};
 use tests::control_planes::ControlPlanes;
-use tests::e2e_hosts::ipv4;
+use tests::e2e_hosts::{CLIENT, ipv4};
 use tests::local::ScratchFile;
 use tests::process::{kubectl, output};
-use tests::segment::echo_clients::ECHO;
+use tests::segment::address_history::only_holder;
+use tests::segment::echo_clients::{ECHO, EchoClients};
 
 const SERVICE: IpAddr = ipv4(140);
-/// A client that gets no reset waits longer than this for its keepalive.
-const MAX_WATCH_SILENCE: Duration = Duration::from_secs(20);
+/// A Lease is renewed every second, and a client needs a moment to watch again after a reset.
+const MAX_WATCH_SILENCE: Duration = Duration::from_secs(3);
+/// While etcd elects a leader, no API server has anything to tell.
+const MAX_WATCH_SILENCE_WITHOUT_ETCD: Duration = Duration::from_secs(10);
 
 struct Year {
     control_planes: ControlPlanes,
     client: Client,
+    /// Open connections to the Service, by the node on which they began. Each step adds one.
+    connections: BTreeMap<String, EchoClients>,
     violations: Vec<String>,
 }
 
 impl Year {
-    /// Runs the `commands` of the test cluster's script, and reports what the client saw.
-    #[expect(clippy::print_stdout, reason = "the costs are the result")]
+    /// Runs the `commands` of the test cluster's script, and checks what the client saw.
     async fn step(&mut self, name: &str, commands: &[String]) -> Result<()> {
+        self.step_with_silence(name, commands, MAX_WATCH_SILENCE).await
+    }
+
+    #[expect(clippy::print_stdout, reason = "the costs are the result")]
+    async fn step_with_silence(
+        &mut self,
+        name: &str,
+        commands: &[String],
+        max_watch_silence: Duration,
+    ) -> Result<()> {
+        let bed = &self.control_planes.cluster.bed;
         for command in commands {
-            self.control_planes
-                .cluster
-                .bed
-                .script(&Vec::from_iter(command.split(' ')))
+            bed.script(&Vec::from_iter(command.split(' ')))
                 .await
                 .with_context(|| name.to_owned())?;
         }
         let cost = self.client.await_recovery().await.with_context(|| name.to_owned())?;
         println!("{name:<32}{cost}");
-        if cost.failed > 0 || cost.watch_silence > MAX_WATCH_SILENCE {
+        if cost.failed > 0 || cost.watch_silence > max_watch_silence {
             self.violations.push(format!("{name}: {cost}"));
         }
-        Ok(())
+        for (node, connections) in &mut self.connections {
+            if let Err(error) = connections.ensure_kept(name).await {
+                self.violations.push(format!("connections that began on {node}: {error:#}"));
+                *connections = EchoClients::default();
+            }
+        }
+        let owner = only_holder(bed, SERVICE).await?;
+        self.connections.entry(owner).or_default().open(bed, CLIENT, &[SERVICE], 1).await
     }
 
     async fn replace(&mut self, old: &str, new: &str) -> Result<()> {
@@ -54,12 +75,19 @@ impl Year {
             &[format!("exec admin kubectl drain {old} --ignore-daemonsets")],
         )
         .await?;
-        self.step(&format!("{old} leaves etcd"), &[format!("leave-etcd {old}")]).await?;
+        self.step_with_silence(
+            &format!("{old} leaves etcd"),
+            &[format!("leave-etcd {old}")],
+            MAX_WATCH_SILENCE_WITHOUT_ETCD,
+        )
+        .await?;
         self.step(
             &format!("the Node {old} is deleted"),
             &[format!("exec admin kubectl delete node {old}")],
         )
         .await?;
+        // Only its kernel knows how they were translated, so they end with it.
+        self.connections.remove(old);
         self.step(&format!("{old} is switched off"), &[format!("wipe {old}")]).await
     }
 
@@ -75,7 +103,12 @@ impl Year {
                 "exec {node} kubeadm upgrade node phase control-plane --patches /etc/kubernetes/patches"
             );
             let server = self.control_planes.process(node, "kube-apiserver")?;
-            self.step(&format!("kubeadm upgrades {node}"), &[upgrade]).await?;
+            self.step_with_silence(
+                &format!("kubeadm upgrades {node}"),
+                &[upgrade],
+                MAX_WATCH_SILENCE_WITHOUT_ETCD,
+            )
+            .await?;
             ensure!(
                 self.control_planes.process(node, "kube-apiserver")? != server,
                 "kubeadm has replaced nothing"
@@ -115,7 +148,7 @@ async fn create_service(backend: IpAddr) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_new_connection_to_a_service_fails_in_a_year() -> Result<()> {
+async fn connections_and_watches_outlast_a_year() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let first_members = control_planes.members().await?;
     ensure!(std::env::var_os("BED_SERVICES").is_some(), "run `make soak PART=year`");
@@ -123,7 +156,8 @@ async fn no_new_connection_to_a_service_fails_in_a_year() -> Result<()> {
     let client = Client::start(&control_planes.cluster.bed, SERVICE)?;
     client.await_recovery().await?;
     let mut spare = control_planes.others().await?.pop().context("no spare machine")?;
-    let mut year = Year { control_planes, client, violations: Vec::new() };
+    let mut year =
+        Year { control_planes, client, connections: BTreeMap::new(), violations: Vec::new() };
 
     year.step("nothing happens", &[]).await?;
     for old in first_members {

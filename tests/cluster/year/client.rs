@@ -1,4 +1,4 @@
-//! A client that watches the API with kubectl, and talks to a Service over new connections and a lasting one.
+//! A client that watches the API with kubectl, and keeps making new connections to a Service.
 
 use anyhow::{Context, Result, ensure};
 use std::fmt;
@@ -6,12 +6,12 @@ use std::net::IpAddr;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-use tests::cluster::{SOON, SYSTEM, wait};
+use tests::cluster::{SYSTEM, wait};
 use tests::control_planes::LONG;
 use tests::e2e_hosts::{CLIENT, ipv4};
 use tests::lan::{Lan, netns_socket};
 use tests::process::kubectl;
-use tests::segment::echo_clients::{ECHO, connect, round_trip};
+use tests::segment::echo_clients::{ECHO, connect};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -31,7 +31,6 @@ pub(super) struct Cost {
     pub(super) failed: usize,
     pub(super) watch_silence: Duration,
     connected: usize,
-    lasting_ended: usize,
     watches_ended: usize,
     last_event_at: Option<Instant>,
     last_connection_at: Option<Instant>,
@@ -39,12 +38,8 @@ pub(super) struct Cost {
 
 impl fmt::Display for Cost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { failed, watch_silence, connected, lasting_ended, watches_ended, .. } = self;
-        write!(
-            f,
-            "Service: {failed} of {:>4} new connections failed, {lasting_ended} lasting ended; ",
-            failed + connected
-        )?;
+        let Self { failed, watch_silence, connected, watches_ended, .. } = self;
+        write!(f, "Service: {failed} of {:>4} new connections failed; ", failed + connected)?;
         write!(
             f,
             "watch: ended {watches_ended} times, silent for {:.1} s",
@@ -74,7 +69,6 @@ impl Client {
         tasks.spawn(echo(netns_socket::listen(lan, "router", (BACKEND, ECHO).into())?));
         tasks.spawn(watch_leases(cost.clone()));
         tasks.spawn(connect_anew(lan.clone(), service, cost.clone()));
-        tasks.spawn(stay_connected(lan.clone(), service, cost.clone()));
         Ok(Self { cost, _tasks: tasks })
     }
 
@@ -126,16 +120,5 @@ async fn connect_anew(lan: Lan, service: IpAddr, cost: SharedCost) -> Result<()>
             cost.lock().failed += 1;
         }
         sleep(PERIOD).await;
-    }
-}
-
-async fn stay_connected(lan: Lan, service: IpAddr, cost: SharedCost) -> Result<()> {
-    loop {
-        let mut stream =
-            wait::answer("a connection", LONG, || connect(&lan, CLIENT, service)).await?;
-        while let Ok(Ok(_)) = timeout(SOON, round_trip(&mut stream)).await {
-            sleep(PERIOD).await;
-        }
-        cost.lock().lasting_ended += 1;
     }
 }
