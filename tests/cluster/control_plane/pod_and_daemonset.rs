@@ -23,6 +23,9 @@ use types::annotations::LOADBALANCER_IPS;
 const FLAGS: [&str; 5] = ["--interface", "eth0", "--controlplane", "--arp", "--leaderElection"];
 /// The DaemonSet of the control plane's address alone.
 const DAEMON_SET: &str = "kube-vip-cp-ds";
+/// The ServiceAccount of that DaemonSet in `manifests/k3s.sh`.
+const K3S_ACCOUNT: &str = "kube-vip-cp";
+const CONTROL_PLANE_LEASE: &str = "plndr-cp-lock";
 /// The namespace that may ask for the control-plane address.
 const HYBRID: &str = "hybrid";
 /// The mark of nodes that take no ordinary pods.
@@ -139,7 +142,6 @@ async fn daemon_set_holds_vip_only_on_tainted_control_planes() -> Result<()> {
     let _gone = Finally(|| put_back("kubectl", &["delete", "--ignore-not-found", "-f", &path]));
     let _at_first = as_at_first(&members);
     apply(file.path()).await?;
-    apply_as_for_k3s(&vips).await?;
     // Kubelets get these pods through the VIP, so the static pods have to stay until then.
     await_set(&control_planes, members.len(), is_running).await?;
     for node in &members {
@@ -148,6 +150,7 @@ async fn daemon_set_holds_vip_only_on_tainted_control_planes() -> Result<()> {
     await_one_owner(&control_planes, VIPS[0]).await?;
     let on = await_set(&control_planes, members.len(), is_ready).await?;
     ensure!(members.iter().all(|node| on.contains(node)), "pods are on {on:?}");
+    replace_by_manifest_for_k3s(&control_planes, &vips, members.len()).await?;
     // The one for Services comes beside it: on each control plane are two processes.
     let services = root().join("manifests/announcer.yaml");
     let _services = Finally(|| {
@@ -160,19 +163,34 @@ async fn daemon_set_holds_vip_only_on_tainted_control_planes() -> Result<()> {
     await_one_owner(&control_planes, VIPS[0]).await
 }
 
-/// Applies what the script for k3s prints, which is what stands there already.
-async fn apply_as_for_k3s(vips: &str) -> Result<()> {
+/// Applies what the script for k3s prints, and waits until its pods hold the Lease with their own ServiceAccount.
+async fn replace_by_manifest_for_k3s(
+    control_planes: &ControlPlanes,
+    vips: &str,
+    count: usize,
+) -> Result<()> {
     let mut script = Command::new("sh");
     script.arg(root().join("manifests/k3s.sh"));
     script.envs([("vipAddress", vips), ("vipInterface", "eth0")]);
-    // Only its account differs: the script prints the roles, too, so it need not run with older ones.
     let printed = output(script).await?;
-    let own_account = "serviceAccountName: kube-vip-cp\n";
-    ensure!(printed.contains(own_account), "{printed}");
-    let file = ScratchFile::with(&printed.replace(own_account, "serviceAccountName: kube-vip\n"))?;
-    let said = output(kubectl(&["apply", "-f", &file.path().to_string_lossy()])).await?;
-    ensure!(said.lines().all(|line| line.ends_with(" unchanged")), "it is something else:\n{said}");
-    Ok(())
+
+    // Only its account differs from what stands there: the script prints the roles, too, so it need not run with older ones.
+    let own_account = format!("serviceAccountName: {K3S_ACCOUNT}\n");
+    let alike =
+        ScratchFile::with(&printed.replace(&own_account, "serviceAccountName: kube-vip\n"))?;
+    let path = alike.path().to_string_lossy();
+    let said = output(kubectl(&["apply", "--dry-run=server", "-f", &path])).await?;
+    ensure!(said.lines().all(|line| line.contains(" unchanged")), "it is something else:\n{said}");
+
+    apply(ScratchFile::with(&printed)?.path()).await?;
+    let set = format!("daemonset/{DAEMON_SET}");
+    output(kubectl(&["-n", SYSTEM, "rollout", "status", &set, "--timeout=120s"])).await?;
+    let with_account =
+        ListParams::default().fields(&format!("spec.serviceAccountName={K3S_ACCOUNT}"));
+    let pods = control_planes.cluster.pods().list(&with_account).await?.items;
+    ensure!(pods.len() == count, "{} pods have the account {K3S_ACCOUNT}", pods.len());
+    control_planes.cluster.await_renewals(CONTROL_PLANE_LEASE, 2).await?;
+    await_one_owner(control_planes, VIPS[0]).await
 }
 
 /// The nodes of the DaemonSet's pods, once so many are in the wanted state.
