@@ -62,7 +62,8 @@ fn check_address(
     let peers = snapshot.objects.config.peers_of(&rules);
     let mut placement = rules.clone();
     if rules.mode() == Mode::Bgp && has_egress && peers.is_empty() {
-        // Without any peer, no selector of one excludes a node. So there is an owner, as in layer 2.
+        // docs/reference/health.md, "Candidates": the condition on peers does not apply to a pool without any. So the Service
+        // has an owner, chosen as in layer 2, and no router gets a route.
         placement.announce = Some(Mode::Layer2);
     }
     let mut candidates = candidates(snapshot, &group, &placement);
