@@ -1,9 +1,8 @@
 //! The files in examples/, with the addresses and the image of the test cluster.
 
 use crate::quiet::Logs;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::json;
-use std::collections::BTreeSet;
 use std::fs;
 use std::net::IpAddr;
 use std::path::Path;
@@ -36,18 +35,33 @@ const CHANGES: [(&str, &str); 4] = [
 /// An example that is applied. Dropping it deletes its namespace, and then restores the pools.
 struct Example {
     workspace: Workspace,
-    _pools: FormerPools,
+    _pools: Option<FormerPools>,
     earlier_logs: Logs,
 }
 
 impl Example {
-    /// Applies the file or the kustomization `name`, whose objects are in `namespace`.
+    /// Applies the file or the kustomization `name`, whose objects are in `namespace`, to a cluster without pools.
     async fn apply(cluster: &Cluster, name: &str, namespace: &str) -> Result<Self> {
+        let pools = cluster.without_pools().await?;
+        Self::apply_with(cluster, name, namespace, Some(pools)).await
+    }
+
+    /// Applies a further one. `self` restores the pools of both.
+    async fn apply_beside(&self, name: &str, namespace: &str) -> Result<Self> {
+        Self::apply_with(&self.workspace.cluster, name, namespace, None).await
+    }
+
+    async fn apply_with(
+        cluster: &Cluster,
+        name: &str,
+        namespace: &str,
+        pools: Option<FormerPools>,
+    ) -> Result<Self> {
         let copy = ScratchFolder::new()?;
         copy_adapted(&root().join("examples"), &copy.join("examples"))?;
         std::os::unix::fs::symlink(root().join("manifests"), copy.join("manifests"))?;
         let example = Self {
-            _pools: cluster.without_pools().await?,
+            _pools: pools,
             workspace: Workspace::named(cluster, namespace).await?,
             earlier_logs: Logs::read(cluster).await?,
         };
@@ -134,20 +148,37 @@ impl Drop for RemoveAnnouncers {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn layer2_example_answers_on_the_first_address_of_its_pool() -> Result<()> {
-    let example =
-        Example::apply(&Cluster::with_slow_hellos().await?, "layer2.yaml", "example-layer2")
-            .await?;
-    example.reach_web(&[ipv4(200)]).await?;
-    example.check_quiet().await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn dual_stack_example_answers_on_both_families() -> Result<()> {
+async fn layer2_dual_stack_dsr_and_egress_examples_work_side_by_side() -> Result<()> {
     let cluster = Cluster::with_slow_hellos().await?;
-    let example = Example::apply(&cluster, "dual-stack.yaml", "example-dual-stack").await?;
-    example.reach_web(&[ipv4(200), ipv6(200)]).await?;
-    example.check_quiet().await
+    record_pod_networks().await?;
+    let _host = Beyond::make(&cluster.bed, SERVER, 1).await?;
+    let server = Server::listen(&cluster.bed, SERVER, 443)?;
+    let layer2 = Example::apply(&cluster, "layer2.yaml", "example-layer2").await?;
+    // The next example has the same range, so this one has to get its address first.
+    assert_eq!(layer2.addresses("web").await?, [ipv4(200)]);
+    let dual_stack = layer2.apply_beside("dual-stack.yaml", "example-dual-stack").await?;
+    let dsr = layer2.apply_beside("dsr.yaml", "example-dsr").await?;
+    let egress = layer2.apply_beside("egress.yaml", "example-egress").await?;
+
+    layer2.reach_web(&[ipv4(200)]).await?;
+    dual_stack.reach_web(&[ipv4(201), ipv6(200)]).await?;
+
+    // `cluster::services` tests these two features. Here it only counts that the files turn them on.
+    dsr.await_pods().await?;
+    // kubeadm has excluded n1 from load balancers.
+    let [_, workers @ ..] = NODES;
+    for node in workers {
+        await_shares(&cluster.bed, node, "example-dsr/web", &workers).await?;
+    }
+    dsr.reach_web(&[ipv4(221)]).await?;
+    egress.await_pods().await?;
+    egress.reach_web(&[ipv4(222)]).await?;
+    let mut sources = Vec::new();
+    for pod in egress.workspace.pod_networks("web").await? {
+        sources.push(server.open(&pod, SERVER_IPS[0]).await?.source.ip());
+    }
+    assert_eq!(sources, [ipv4(222); 2]);
+    layer2.check_quiet().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -168,46 +199,6 @@ async fn dhcp_example_answers_on_a_leased_address() -> Result<()> {
     let _server = DhcpServer::dnsmasq(&cluster.bed, 120..=120, "--no-ping").await?;
     let example = Example::apply(&cluster, "dhcp.yaml", "example-dhcp").await?;
     example.reach_web(&[ipv4(120)]).await?;
-    example.check_quiet().await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn dsr_example_is_answered_by_pods_on_several_nodes() -> Result<()> {
-    let cluster = Cluster::with_slow_hellos().await?;
-    let example = Example::apply(&cluster, "dsr.yaml", "example-dsr").await?;
-    example.await_pods().await?;
-    // kubeadm has excluded n1 from load balancers.
-    let [_, workers @ ..] = NODES;
-    for node in workers {
-        await_shares(&cluster.bed, node, "example-dsr/web", &workers).await?;
-    }
-    example.reach_web(&[ipv4(221)]).await?;
-    cluster.await_proxies().await?;
-    let pods = example.workspace.pod_networks("web").await?;
-    let mut nodes = BTreeSet::new();
-    for _ in 0..60 {
-        let page = curl(&cluster.bed, ipv4(221), 80).await?;
-        let pod = pods.iter().find(|pod| page.contains(&pod.name)).context("an unknown pod")?;
-        nodes.insert(pod.node.as_str());
-    }
-    assert_eq!(nodes, workers.into());
-    example.check_quiet().await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn egress_example_connects_from_its_address() -> Result<()> {
-    let cluster = Cluster::with_slow_hellos().await?;
-    record_pod_networks().await?;
-    let _host = Beyond::make(&cluster.bed, SERVER, 1).await?;
-    let server = Server::listen(&cluster.bed, SERVER, 443)?;
-    let example = Example::apply(&cluster, "egress.yaml", "example-egress").await?;
-    example.await_pods().await?;
-    example.reach_web(&[ipv4(222)]).await?;
-    let mut sources = Vec::new();
-    for pod in example.workspace.pod_networks("web").await? {
-        sources.push(server.open(&pod, SERVER_IPS[0]).await?.source.ip());
-    }
-    assert_eq!(sources, [ipv4(222); 2]);
     example.check_quiet().await
 }
 
