@@ -177,7 +177,7 @@ fn owned_vips(plan: &Plan, state: &PlannerState) -> BTreeSet<Vip> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(400))]
+    #![proptest_config(property_cases::slow(400))]
 
     #[test]
     fn status_has_only_announced_vips_unless_ownerless(events in events()) {

@@ -169,7 +169,7 @@ impl NaiveAllocator {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
+    #![proptest_config(property_cases::slow(500))]
 
     #[test]
     fn allocation_agrees_with_a_linear_search(

@@ -291,7 +291,7 @@ fn visible_addresses(service: &Service) -> Vec<AddressRequest> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
+    #![proptest_config(property_cases::slow(2_000))]
 
     #[test]
     fn no_two_services_ever_collide_on_an_address(steps in proptest::collection::vec(step(), 1..120)) {

@@ -230,7 +230,7 @@ impl Simulation {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
+    #![proptest_config(property_cases::slow(500))]
 
     #[test]
     fn no_address_is_given_twice_or_against_its_pool(steps in proptest::collection::vec(step(), 1..150)) {

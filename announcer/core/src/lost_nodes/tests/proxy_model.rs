@@ -78,7 +78,7 @@ fn endpoints() -> impl Strategy<Value = Vec<ModelEndpoint>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2_000))]
+    #![proptest_config(property_cases::slow(2_000))]
 
     #[test]
     fn table_chooses_as_kube_proxy_will_and_only_where_it_chooses_a_lost_endpoint(

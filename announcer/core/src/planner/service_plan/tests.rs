@@ -30,7 +30,7 @@ fn configs() -> [Config; 6] {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(400))]
+    #![proptest_config(property_cases::slow(400))]
 
     #[test]
     fn incremental_plan_equals_plan_from_scratch(

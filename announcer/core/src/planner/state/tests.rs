@@ -100,7 +100,7 @@ fn events_and_order() -> impl Strategy<Value = (Vec<Event>, Vec<usize>)> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(1000))]
+    #![proptest_config(property_cases::slow(1000))]
 
     #[test]
     fn any_events_in_any_order_are_accepted(events in proptest::collection::vec(event(), 0..100)) {

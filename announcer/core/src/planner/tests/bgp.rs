@@ -149,6 +149,8 @@ fn router_id_made_from_a_name_is_a_unicast_address() {
 }
 
 proptest! {
+    #![proptest_config(property_cases::slow(256))]
+
     #[test]
     fn all_nodes_together_announce_every_requested_vip(events in events()) {
         let state = state_after(events);

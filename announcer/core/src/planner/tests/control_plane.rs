@@ -167,6 +167,8 @@ fn node_health_follows_the_local_api_server() {
 }
 
 proptest! {
+    #![proptest_config(property_cases::slow(256))]
+
     #[test]
     fn no_service_uses_the_control_plane_address(events in events()) {
         let state = state_after(events.into_iter().chain([addresses_resolved("192.0.2.10")]).collect());

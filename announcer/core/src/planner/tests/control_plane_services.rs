@@ -153,6 +153,8 @@ fn node_that_cannot_read_the_lease_does_not_announce_it_for_the_service() {
 }
 
 proptest! {
+    #![proptest_config(property_cases::slow(256))]
+
     #[test]
     fn nothing_that_happens_to_services_changes_the_group_of_the_control_plane(events in events()) {
         let config = Config { control_plane_sharing: Some(sharing(&[])), ..control_plane_config() };

@@ -212,7 +212,7 @@ fn configs() -> Vec<Config> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(1_000))]
+    #![proptest_config(property_cases::slow(1_000))]
 
     #[test]
     fn tenant_services_take_nothing_from_others_or_node(

@@ -77,6 +77,8 @@ fn unsupported_only_mode_announces_nothing() {
 }
 
 proptest! {
+    #![proptest_config(property_cases::slow(256))]
+
     #[test]
     fn services_without_a_reason_are_those_in_vip_groups(events in events()) {
         let mut planner = Planner::new(config());

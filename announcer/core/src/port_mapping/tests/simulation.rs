@@ -4,7 +4,7 @@ use super::harness::{Harness, foreign, spec};
 use super::router::Leases;
 use crate::port_mapping::record::{MappingSpec, Method, Problem};
 
-const SEEDS: u64 = 1_000;
+const SEEDS: u32 = 1_000;
 /// Another host has this external port.
 const TAKEN: u16 = 400;
 const LONGEST_LEASE: u64 = 600;
@@ -46,7 +46,7 @@ fn assert_wanted_ports_are_open(harness: &Harness, seed: u64) {
 
 #[test]
 fn router_has_exactly_wanted_mappings_after_faults() {
-    for seed in 0..SEEDS {
+    for seed in 0..u64::from(property_cases::slow(SEEDS).cases) {
         let methods =
             Method::ALL.into_iter().zip([1, 2, 4]).filter(|(_, bit)| (1 + seed % 7) & bit != 0);
         let mut harness = Harness::new(&methods.map(|(method, _)| method).collect::<Vec<_>>());

@@ -211,7 +211,7 @@ fn epochs(writes: &[Write]) -> Vec<Epoch> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(property_cases::slow(300))]
 
     #[test]
     fn epochs_never_decrease_and_a_legacy_node_is_respected(
