@@ -2,7 +2,6 @@
 
 use anyhow::{Context, Result};
 use simulation::catalog::SIMULATIONS;
-use simulation::{bgp, cluster_id, dhcp, forwarding};
 use std::ops::RangeInclusive;
 
 /// Returns the first three, or the one in `SEED`.
@@ -14,21 +13,10 @@ fn seeds() -> Result<RangeInclusive<u64>> {
 
 #[test]
 fn simulations_of_the_soak_find_no_violation() -> Result<()> {
-    for (name, simulation) in SIMULATIONS {
+    for simulation in SIMULATIONS {
         for seed in seeds()? {
-            simulation(seed).context(name)?;
+            (simulation.play)(seed).context(simulation.name)?;
         }
-    }
-    Ok(())
-}
-
-#[test]
-fn other_simulations_find_no_violation() -> Result<()> {
-    for seed in seeds()? {
-        bgp::run(seed, bgp::Circumstances::USUAL)?;
-        cluster_id::run(seed, true)?;
-        dhcp::run(seed, None)?;
-        forwarding::run(seed, forwarding::Ending::Closed)?;
     }
     Ok(())
 }

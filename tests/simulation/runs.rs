@@ -1,12 +1,13 @@
 //! Elections, cloud providers that give addresses, nodes on a segment, and BGP sessions, in modelled time: thousands of runs
 //! with delays, losses, refusals, pauses, kills and outages.
 //!
-//! `SEED=n` plays one run again, and `TRACE=1` tells its story; `SIMULATION_SEEDS=n` says how many (`make test-extended` plays
-//! 5,000).
+//! `SEED=n` plays one run again, and `TRACE=1` tells its story; `SIMULATION_SEEDS=n` sets the size of the runs, of
+//! which catalog.rs gives each simulation its part.
 
 use anyhow::{Context, Result};
 use simulation::allocation::{self, Circumstances, Outcome};
 use simulation::bgp;
+use simulation::catalog::{CI_SIZE, SIMULATIONS, ending_of};
 use simulation::cloud;
 use simulation::cluster_id;
 use simulation::dhcp::{self, Defect};
@@ -19,10 +20,6 @@ use simulation::segment;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// How many runs when nobody says.
-const RUNS: u64 = 2_000;
-/// Of so many seeds one is played on the segment: its runs take longer.
-const SEGMENT_SHARE: u64 = 5;
 /// Seeds that have shown a fault; they are always played.
 #[rustfmt::skip]
 const SEGMENT_REGRESSIONS: &[u64] = &[
@@ -64,20 +61,10 @@ const RAFT_REGRESSIONS: &[u64] = &[
 /// The same behind a switch that inspects ARP.
 const HARMLESS_REGRESSIONS: &[u64] = &[1_075, 3_117, 5_341, 7_808, 8_669];
 
-/// Of so many seeds one is played with restarts on a bad segment.
-const RESTART_SHARE: u64 = 20;
-/// Seeds of those runs that have shown a fault.
+/// The same for restarts on a bad segment.
 const RESTART_REGRESSIONS: &[u64] =
     &[65, 482, 540, 650, 880, 892, 1_261, 1_533, 1_592, 1_676, 1_780, 2_044, 2_771, 88_537];
 
-/// The same for nodes that identify their cluster: each run takes minutes.
-const CLUSTER_ID_SHARE: u64 = 40;
-
-/// The same for connections that are kept.
-const FORWARDING_SHARE: u64 = 20;
-
-/// The same for the API of a cloud.
-const CLOUD_SHARE: u64 = 10;
 /// Seeds of the cloud that have shown a fault.
 const CLOUD_REGRESSIONS: &[u64] = &[3_825];
 
@@ -86,13 +73,20 @@ fn number(name: &str) -> Result<Option<u64>> {
     Ok(Some(text.parse().with_context(|| format!("{name}={text} is not a number"))?))
 }
 
+/// Returns how many seeds of the simulation `name` are played.
+fn seeds_of(name: &str) -> Result<u64> {
+    let simulation = SIMULATIONS.iter().find(|simulation| simulation.name == name);
+    let simulation = simulation.with_context(|| format!("the catalog has no simulation {name}"))?;
+    Ok(simulation.seeds(number("SIMULATION_SEEDS")?.unwrap_or(CI_SIZE)))
+}
+
 #[test]
 fn at_most_one_leader_and_one_without_faults() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         println!("seed {seed}: {:?}", run(seed)?);
         return Ok(());
     }
-    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS);
+    let runs = seeds_of("election")?;
     let mut terms = 0;
     for seed in 0..runs {
         terms += run(seed)?.terms;
@@ -121,7 +115,7 @@ fn allocation_never_duplicates_or_loses_an_address() -> Result<()> {
         println!("seed {seed}: {:?}", outcome?);
         return Ok(());
     }
-    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS);
+    let runs = seeds_of("allocation")?;
     let mut all = Outcome::default();
     for seed in 0..runs {
         all = all.and(allocation::run(seed, Circumstances::USUAL)?);
@@ -143,7 +137,7 @@ fn allocation_with_named_pools_and_keys_never_duplicates_an_address() -> Result<
         return Ok(());
     }
     let regressions = [3_928];
-    for seed in (0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / 4).chain(regressions) {
+    for seed in (0..seeds_of("named-pools")?).chain(regressions) {
         allocation::run(seed, circumstances)?;
     }
     Ok(())
@@ -158,8 +152,7 @@ fn allocation_goes_on_beside_a_dead_webhook_and_an_operator() -> Result<()> {
         outcome?;
         return Ok(());
     }
-    // These runs are four times as long as the usual ones.
-    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / 10;
+    let runs = seeds_of("other-programs")?;
     let regressions = [4_303];
     for seed in (0..runs).chain(regressions) {
         allocation::run(seed, circumstances)?;
@@ -173,7 +166,7 @@ fn allocation_follows_edits_alike_with_and_without_a_leader() -> Result<()> {
         return Ok(allocation::edit_rounds::run(seed)?);
     }
     let regressions = [1_460, 1_944, 2_190, 2_239, 2_481, 2_752, 2_772, 3_017, 3_166, 4_292, 4_733];
-    for seed in (0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / 4).chain(regressions) {
+    for seed in (0..seeds_of("service-edits")?).chain(regressions) {
         allocation::edit_rounds::run(seed)?;
     }
     Ok(())
@@ -223,7 +216,7 @@ fn gaps_and_overlaps_stay_within_bounds() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         return replay_segment(seed, segment::Circumstances::USUAL);
     }
-    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / SEGMENT_SHARE;
+    let runs = seeds_of("segment")?;
     let mut all = segment::Outcome::default();
     for seed in 0..runs {
         all = all.and(segment::run(seed, segment::Circumstances::USUAL)?);
@@ -246,7 +239,7 @@ fn restarting_kernel_soon_yields_to_a_new_owner() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         return replay_segment(seed, restarts);
     }
-    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / RESTART_SHARE;
+    let runs = seeds_of("restarts")?;
     let mut all = segment::Outcome::default();
     for seed in 0..runs {
         all = all.and(segment::run(seed, restarts)?);
@@ -269,7 +262,7 @@ fn restarting_kernel_that_was_cut_off_yields_to_the_next_announcement() -> Resul
         return replay_segment(seed, slow_restart);
     }
     let mut all = segment::Outcome::default();
-    for seed in 0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / RESTART_SHARE {
+    for seed in 0..seeds_of("slow-restart")? {
         all = all.and(segment::run(seed, slow_restart)?);
     }
     assert!(all.restart_overlap > Duration::from_secs(1), "hardly anything happened: {all:?}");
@@ -282,7 +275,7 @@ fn raft_gaps_and_overlaps_stay_within_bounds() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         return replay_segment(seed, standalone);
     }
-    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / SEGMENT_SHARE;
+    let runs = seeds_of("raft")?;
     let mut all = segment::Outcome::default();
     for seed in (0..runs).chain(RAFT_REGRESSIONS.iter().copied()) {
         all = all.and(segment::run(seed, standalone)?);
@@ -301,7 +294,7 @@ fn bad_cable_is_found_and_takes_nothing() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         return replay_segment(seed, segment::Circumstances::BAD_CABLE);
     }
-    for seed in 0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / RESTART_SHARE {
+    for seed in 0..seeds_of("bad-cable")? {
         segment::run(seed, segment::Circumstances::BAD_CABLE)?;
     }
     Ok(())
@@ -312,7 +305,7 @@ fn routed_group_waits_for_its_restarting_owner() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         return replay_segment(seed, segment::Circumstances::ROUTED_RESTART);
     }
-    for seed in 0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / RESTART_SHARE {
+    for seed in 0..seeds_of("routed-restart")? {
         segment::run(seed, segment::Circumstances::ROUTED_RESTART)?;
     }
     Ok(())
@@ -323,7 +316,7 @@ fn killed_owner_is_replaced_early_only_if_its_fence_yields() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         return replay_segment(seed, segment::Circumstances::KILLED_OWNER);
     }
-    for seed in 0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / RESTART_SHARE {
+    for seed in 0..seeds_of("killed-owner")? {
         segment::run(seed, segment::Circumstances::KILLED_OWNER)?;
     }
     Ok(())
@@ -334,7 +327,7 @@ fn standby_that_returns_to_the_segment_takes_nothing() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         return replay_segment(seed, segment::Circumstances::standby_cut(seed));
     }
-    for seed in 0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / SEGMENT_SHARE {
+    for seed in 0..seeds_of("standby")? {
         segment::run(seed, segment::Circumstances::standby_cut(seed))?;
     }
     Ok(())
@@ -345,7 +338,7 @@ fn address_moves_only_when_its_owner_cannot_serve_and_no_port_is_shut() -> Resul
     if let Some(seed) = number("SEED")? {
         return replay_segment(seed, segment::Circumstances::HARMLESS);
     }
-    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / SEGMENT_SHARE;
+    let runs = seeds_of("harmless")?;
     for seed in 0..runs {
         segment::run(seed, segment::Circumstances::HARMLESS)?;
     }
@@ -357,37 +350,25 @@ fn address_moves_only_when_its_owner_cannot_serve_and_no_port_is_shut() -> Resul
 
 #[test]
 fn connections_survive_moves_and_restarts() -> Result<()> {
-    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / FORWARDING_SHARE;
+    let runs = seeds_of("forwarding")?;
     for seed in number("SEED")?.map_or(0..runs, |seed| seed..seed + 1) {
-        let ending = match seed % 50 {
-            0 => Ending::DayPassed,
-            1..10 => Ending::Filtered,
-            10..25 => Ending::FilteredLater,
-            _ => Ending::Closed,
-        };
-        assert!(forwarding::run(seed, ending)? > 0, "seed {seed}: nothing was forwarded");
+        assert!(forwarding::run(seed, ending_of(seed))? > 0, "seed {seed}: nothing was forwarded");
     }
     Ok(())
 }
 
-/// Of so many seeds one is played with addresses that change their group.
-const REGROUPING_SHARE: u64 = 40;
-
 #[test]
 fn address_has_one_owner_however_nodes_group_it() -> Result<()> {
-    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / REGROUPING_SHARE;
+    let runs = seeds_of("regrouping")?;
     for seed in number("SEED")?.map_or(0..runs, |seed| seed..seed + 1) {
         regrouping::run(seed, OldNodes::Upgraded)?;
     }
     Ok(())
 }
 
-/// Of so many seeds one is played with edits on healthy nodes.
-const MOVES_SHARE: u64 = 5;
-
 #[test]
 fn edit_moves_an_address_only_if_it_must_and_leaves_a_former_owner() -> Result<()> {
-    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / MOVES_SHARE;
+    let runs = seeds_of("moves")?;
     let (mut stayed, mut moved) = (0, 0);
     for seed in number("SEED")?.map_or(0..runs, |seed| seed..seed + 1) {
         let outcome = regrouping::moves::run(seed)?;
@@ -404,14 +385,12 @@ fn checker_notices_an_owner_for_each_grouping() {
     assert!(violations.any(|violation| violation.sentence.contains("has 2 owners")));
 }
 
-/// Of so many seeds one is played with direct server return.
-const DSR_SHARE: u64 = 5;
-/// Seeds of those runs that have shown a fault.
+/// Seeds that have shown a fault.
 const DSR_REGRESSIONS: &[u64] = &[3_028, 8_761, 12_823, 23_980, 83_857];
 
 #[test]
 fn dsr_has_no_loop_no_reset_and_no_share_on_a_lost_node() -> Result<()> {
-    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / DSR_SHARE;
+    let runs = seeds_of("dsr")?;
     let all = DSR_REGRESSIONS.iter().copied().chain(0..runs).collect();
     let seeds: Vec<u64> = number("SEED")?.map_or(all, |seed| vec![seed]);
     let results = seeds.iter().map(|seed| dsr::run(*seed, None));
@@ -440,16 +419,12 @@ fn checker_notices_defects_of_dsr() {
 
 #[test]
 fn dhcp_addresses_are_always_leased_and_no_lease_leaks() -> Result<()> {
-    let all = 0..2 * number("SIMULATION_SEEDS")?.unwrap_or(RUNS);
+    let all = 0..seeds_of("dhcp")?;
     let mut seeds = number("SEED")?.map_or(all, |seed| seed..seed + 1);
     Ok(seeds.try_for_each(|seed| dhcp::run(seed, None))?)
 }
 
-/// Of so many seeds one is played with edits.
-const EDITS_SHARE: u64 = 10;
-/// And with edits of pools.
-const POOL_EDITS_SHARE: u64 = 100;
-/// Seeds of those runs that have shown a fault.
+/// Seeds that have shown a fault.
 const EDITS_REGRESSIONS: &[u64] = &[
     529, 601, 663, 982, 1_178, 1_451, 1_749, 1_759, 1_791, 1_863, 1_929, 1_965, 3_138, 3_159,
     3_184, 3_329, 3_832, 4_097, 5_783, 6_007, 7_162, 7_203, 8_591, 9_371, 9_412, 10_030, 12_448,
@@ -459,16 +434,13 @@ const EDITS_REGRESSIONS: &[u64] = &[
 
 #[test]
 fn network_agrees_with_services_after_any_edits() -> Result<()> {
-    let all = EDITS_REGRESSIONS
-        .iter()
-        .copied()
-        .chain(0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / EDITS_SHARE);
+    let all = EDITS_REGRESSIONS.iter().copied().chain(0..seeds_of("edits")?);
     play_edits(all, edits::Circumstances::default())
 }
 
 #[test]
 fn addresses_follow_edits_of_pools_and_labels() -> Result<()> {
-    let count = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / POOL_EDITS_SHARE;
+    let count = seeds_of("pool-edits")?;
     play_edits(0..count, edits::Circumstances::POOLS)
 }
 
@@ -576,7 +548,7 @@ fn address_has_one_owner_when_kubernetes_service_changes() -> Result<()> {
         println!("seed {seed}: {:?}", cluster_id::run(seed, true)?);
         return Ok(());
     }
-    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / CLUSTER_ID_SHARE;
+    let runs = seeds_of("cluster-id")?;
     let mut all = cluster_id::Outcome::default();
     for seed in 0..runs {
         all = all.and(cluster_id::run(seed, true)?);
@@ -600,7 +572,7 @@ fn bgp_neighbor_table_converges_and_keeps_stable_routes() -> Result<()> {
         println!("seed {seed}: {:?}", outcome?);
         return Ok(());
     }
-    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS);
+    let runs = seeds_of("bgp")?;
     let mut all = bgp::Outcome::default();
     for seed in 0..runs {
         all = all.and(bgp::run(seed, usual)?);
@@ -640,7 +612,7 @@ fn cloud_address_is_never_leaked_doubled_or_left_on_dead_device() -> Result<()> 
         println!("seed {seed}: {:?}", outcome?);
         return Ok(());
     }
-    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS).div_ceil(CLOUD_SHARE);
+    let runs = seeds_of("cloud")?;
     let mut all = cloud::Outcome::default();
     for seed in (0..runs).chain(CLOUD_REGRESSIONS.iter().copied()) {
         all.add(cloud::run(seed, cloud::Circumstances::USUAL)?);

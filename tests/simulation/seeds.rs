@@ -2,18 +2,22 @@
 //! failures are listed at the end. FILE has how far it has come; the next run goes on there, and plays the failed seeds first.
 //! SIMULATION names a single one to play.
 //!
+//! `seeds --after-ci FILE`: the same with the seeds that follow those of CI. SEEDS is then the size of the run, of which a slow
+//! simulation plays only a part (catalog.rs).
+//!
 //! `seeds --hash`: prints one hash over all that the elections on the segment do in SEEDS seeds.
 //!
 //! A program of its own, so that it can be optimised fully without compiling what the other tools need.
 
 #![allow(clippy::print_stdout, reason = "it reports its progress")]
 
-use anyhow::{Context, Result, anyhow, ensure};
-use simulation::catalog::{SIMULATIONS, Simulation};
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use simulation::catalog::{CI_SIZE, SIMULATIONS, Simulation};
 use simulation::segment;
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::num::NonZero;
+use std::ops::Range;
 use std::panic::catch_unwind;
 use std::thread::{self, ScopedJoinHandle};
 use std::time::Instant;
@@ -24,30 +28,46 @@ const BATCH_SIZE: u64 = 2_000;
 /// Each failure with its seed.
 type Failures = BTreeSet<(u64, String)>;
 
+/// One seed of one simulation.
+type Run = (Simulation, u64);
+
 fn main() -> Result<()> {
-    let path = std::env::args().nth(1).context("usage: seeds FILE | seeds --hash")?;
+    let arguments = Vec::from_iter(std::env::args().skip(1));
     let count = std::env::var("SEEDS").map_or(Ok(100_000), |text| text.parse()).context("SEEDS")?;
-    if path == "--hash" {
-        let hashes = in_parallel(&Vec::from_iter(0..count), segment::output_hash)?;
-        println!("{:016x}", hashes.into_iter().fold(0, u64::wrapping_add));
-        return Ok(());
+    match Vec::from_iter(arguments.iter().map(String::as_str)).as_slice() {
+        ["--hash"] => {
+            let hashes = in_parallel(&Vec::from_iter(0..count), segment::output_hash)?;
+            println!("{:016x}", hashes.into_iter().fold(0, u64::wrapping_add));
+            Ok(())
+        }
+        ["--after-ci", path] => play_range(path, CI_SIZE..count, Simulation::seeds),
+        [path] => play_range(path, 0..count, |_, size| size),
+        _ => bail!("usage: seeds [--after-ci] FILE | seeds --hash"),
     }
+}
+
+/// Plays what a run of the size `sizes.end` has more than one of the size `sizes.start`. `seeds` says how many a size has.
+fn play_range(path: &str, sizes: Range<u64>, seeds: fn(&Simulation, u64) -> u64) -> Result<()> {
     let only = std::env::var("SIMULATION").ok();
     let mut simulations = SIMULATIONS.to_vec();
-    simulations.retain(|(name, _)| only.as_ref().is_none_or(|only| only == name));
-    let names = SIMULATIONS.map(|(name, _)| name).join(", ");
+    simulations.retain(|simulation| only.as_ref().is_none_or(|only| only == simulation.name));
+    let names = SIMULATIONS.map(|simulation| simulation.name).join(", ");
     ensure!(!simulations.is_empty(), "SIMULATION must be one of: {names}");
     // The progress of one says nothing about the others.
-    let path = only.map_or(path.clone(), |name| format!("{path}.{name}"));
+    let path = only.map_or(path.to_owned(), |name| format!("{path}.{name}"));
     let (mut done, failed_before): (u64, Failures) = match std::fs::read_to_string(&path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Default::default(),
+        Err(error) if error.kind() == ErrorKind::NotFound => (sizes.start, Failures::new()),
         read => serde_json::from_str(&read?).with_context(|| format!("cannot read {path}"))?,
     };
-    let again: BTreeSet<u64> = failed_before.into_iter().map(|(seed, _)| seed).collect();
-    let mut failures = play_all(&simulations, &Vec::from_iter(again))?;
-    while done < count {
-        let (start, end) = (Instant::now(), count.min(done.saturating_add(BATCH_SIZE)));
-        let new = play_all(&simulations, &Vec::from_iter(done..end))?;
+    let mut failures = play_all(&failed_runs(&simulations, &failed_before))?;
+    while done < sizes.end {
+        let (start, end) = (Instant::now(), sizes.end.min(done.saturating_add(BATCH_SIZE)));
+        let mut runs = Vec::new();
+        for simulation in &simulations {
+            let batch = seeds(simulation, done)..seeds(simulation, end);
+            runs.extend(batch.map(|seed| (*simulation, seed)));
+        }
+        let new = play_all(&runs)?;
         new.iter().for_each(|(_, failure)| println!("{failure}"));
         println!(
             "seeds {done} to {}: {} runs failed ({:.0?})",
@@ -59,24 +79,41 @@ fn main() -> Result<()> {
         done = end;
         std::fs::write(&path, serde_json::to_string(&(done, &failures))?)?;
     }
+    for simulation in &simulations {
+        let (first, end) = (seeds(simulation, sizes.start), seeds(simulation, done));
+        println!("{}: played the seeds from {first} up to {end}", simulation.name);
+    }
     let lines: Vec<_> = failures.into_iter().map(|(_, failure)| failure).collect();
     ensure!(lines.is_empty(), "{} runs failed:\n{}", lines.len(), lines.join("\n"));
-    simulations.iter().for_each(|(name, _)| println!("{name}: {done} seeds pass"));
+    println!("all seeds pass");
     Ok(std::fs::remove_file(&path)?)
 }
 
-/// Plays each simulation with each of these seeds.
-fn play_all(simulations: &[(&str, Simulation)], seeds: &[u64]) -> Result<Failures> {
-    Ok(in_parallel(seeds, |seed| play(simulations, seed))?.into_iter().flatten().collect())
+/// Returns the runs that `failures` name.
+fn failed_runs(simulations: &[Simulation], failures: &Failures) -> Vec<Run> {
+    let mut runs = Vec::new();
+    for (seed, failure) in failures {
+        let name = failure.split(':').next().unwrap_or_default();
+        let simulation = simulations.iter().find(|simulation| simulation.name == name);
+        runs.extend(simulation.map(|simulation| (*simulation, *seed)));
+    }
+    runs
 }
 
-/// Calls `task` with each seed, on all processors. The results are in no particular order.
-fn in_parallel<T: Send>(seeds: &[u64], task: impl Fn(u64) -> T + Copy + Send) -> Result<Vec<T>> {
+fn play_all(runs: &[Run]) -> Result<Failures> {
+    Ok(in_parallel(runs, play)?.into_iter().flatten().collect())
+}
+
+/// Calls `task` with each input, on all processors. The results are in no particular order.
+fn in_parallel<I: Copy + Sync, T: Send>(
+    inputs: &[I],
+    task: impl Fn(I) -> T + Copy + Send,
+) -> Result<Vec<T>> {
     let workers = thread::available_parallelism().map_or(1, NonZero::get);
     thread::scope(|scope| {
         let threads: Vec<_> = (0..workers)
-            .map(|part| seeds.iter().copied().skip(part).step_by(workers))
-            .map(|seeds| scope.spawn(move || seeds.map(task).collect::<Vec<_>>()))
+            .map(|part| inputs.iter().copied().skip(part).step_by(workers))
+            .map(|inputs| scope.spawn(move || inputs.map(task).collect::<Vec<_>>()))
             .collect();
         let parts: Result<Vec<_>, _> = threads.into_iter().map(ScopedJoinHandle::join).collect();
         let parts = parts.map_err(|_| anyhow!("a thread panicked; its message is above"))?;
@@ -84,14 +121,11 @@ fn in_parallel<T: Send>(seeds: &[u64], task: impl Fn(u64) -> T + Copy + Send) ->
     })
 }
 
-/// Returns the failures of `seed`.
-fn play(simulations: &[(&str, Simulation)], seed: u64) -> Failures {
-    let failures = simulations.iter().filter_map(|(name, simulation)| {
-        let failure = match catch_unwind(|| simulation(seed)) {
-            Ok(result) => result.err()?.to_string(),
-            Err(_) => format!("seed {seed} panics (SEED={seed} shows it again)"),
-        };
-        Some((seed, format!("{name}: {failure}")))
-    });
-    failures.collect()
+/// Returns the failure of a run, if it has one.
+fn play((simulation, seed): Run) -> Option<(u64, String)> {
+    let failure = match catch_unwind(|| (simulation.play)(seed)) {
+        Ok(result) => result.err()?.to_string(),
+        Err(_) => format!("seed {seed} panics (SEED={seed} shows it again)"),
+    };
+    Some((seed, format!("{}: {failure}", simulation.name)))
 }
