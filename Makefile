@@ -17,7 +17,7 @@ BED := tests/bed/bed.sh
 PROGRAMS := kube-vip kube-vip-cloud-provider kubectl-vip
 VERSION := $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' Cargo.toml)
 
-.PHONY: help install uninstall build demo demo-control-plane check test test-extended soak bench lint fuzz static buildah images deb toolchain release publish release-page tag \
+.PHONY: help install uninstall build demo demo-control-plane check test test-extended gate soak bench lint fuzz static buildah images deb toolchain release publish release-page tag \
 	tools docs failover-chart manifests advisories clean
 
 help: ## lists the targets
@@ -43,11 +43,14 @@ check: ## format, clippy, and the unit tests; needs no root
 	@tests/lint.sh format clippy
 	@tests/test.sh --check
 
-test: ## unit tests, a few seeds, a lab for each feature, and a real cluster; as root for all of them
-	@tests/test.sh
+test: ## unit tests, a few seeds, a lab for each feature, and a real cluster; as root for all of them. ALL=1 adds test-extended, as CI does
+	@tests/test.sh $(if $(filter 1,$(ALL)),--all) $(if $(PART),--only $(PART))
 
-test-extended: ## all other labs and seeds, upgrades, other kernels, packaging, lints
+test-extended: ## the other labs and clusters, more seeds, the upgrade from the last release, packaging, lints
 	@tests/test.sh --extended
+
+gate: ## ends a round of work: the variants and seeds that CI leaves out, GitOps tools, three walks; goes on where it was stopped
+	@tests/gate.sh $(PART)
 
 soak: ## long test runs and other platforms; PART=seeds runs one part, PART=list names them
 	@tests/soak.sh $(PART)

@@ -3,7 +3,7 @@
 # target/test: bin/ with the programs, and artifacts.json with cargo's list of what it built.
 #
 #   quick      only the tests of `make test`
-#   extended   the tests of `make test-extended` and `make soak`, with the pure packages optimised
+#   extended   all tests, with the pure packages optimised: for CI, `make test-extended`, `make gate` and `make soak`
 #   images     all tests, as without an argument, and both images in target/test/images
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -23,7 +23,7 @@ for file in */tests/*.rs; do PROGRAM_TESTS+=(--test "$(basename "$file" .rs)"); 
 
 case ${1:-} in
   quick) TARGETS=("${UNIT_TESTS[@]}" --test '*-quick') ;;
-  extended) TARGETS=("${LONG_TESTS[@]}" --config tests/optimised.toml) ;;
+  extended) TARGETS=("${UNIT_TESTS[@]}" "${LONG_TESTS[@]}" --config tests/optimised.toml) ;;
   images | '') TARGETS=("${UNIT_TESTS[@]}" "${LONG_TESTS[@]}") ;;
   *) die "the argument is quick, extended or images, not \"$1\"" ;;
 esac

@@ -6,8 +6,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tools/packages.sh
 . tests/setup/unpack.sh
 
-# Its own folder, so that tests can be built and run at the same time: cargo locks the one it builds in.
-export CARGO_TARGET_DIR=$PWD/target/lint
+# As the tests are built, so that macros and build scripts are not compiled again.
+CARGO=(packaging/cargo.sh native)
 # Fuzz targets are compiled and not linked: the library that they need, which is C++, is not built.
 export CUSTOM_LIBFUZZER_PATH=/nowhere/libFuzzer.a
 PATH=$(tests/setup.sh path):$PATH
@@ -17,11 +17,16 @@ lint() {
   case $1 in
     format) cargo fmt --all --check ;;
     clippy)
-      cargo clippy --workspace --all-targets --locked -- -D warnings
-      # --all-targets leaves out the tests that a plain `cargo test` does not run.
-      cargo clippy --workspace --test '*' --locked -- -D warnings
+      # --all-targets would check each program twice, the second time as a benchmark.
+      "${CARGO[@]}" clippy --workspace --lib --bins --tests --locked -- -D warnings
+      # --tests leaves out those that a plain `cargo test` does not run.
+      "${CARGO[@]}" clippy --workspace --test '*' --locked -- -D warnings
       ;;
-    rustdoc) RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet ;;
+    rustdoc)
+      # With --examples the dependencies have the features that clippy has checked them with. The two patterns are all programs but
+      # kubectl-vip, whose pages would replace those of its library.
+      RUSTDOCFLAGS="-D warnings" "${CARGO[@]}" doc --workspace --lib --examples --bin '[!k]*' --bin 'kube-vip*' --no-deps --locked --quiet
+      ;;
     shell)
       type -P shellcheck >/dev/null || unpack_set lint
       mapfile -t scripts < <(find tests tools packaging manifests -name '*.sh')

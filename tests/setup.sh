@@ -2,11 +2,12 @@
 # setup.sh: gets the third-party programs that tests need (docs/development/test-setup.md).
 #
 #   path               print the folders to put before PATH
-#   check [extended]   say what this machine lacks, and what will be installed; fails only if nothing can be compiled
+#   check [TIER]       say what this machine lacks, and what will be installed; fails only if nothing can be compiled
 #   check demo         the same, but it also fails if no cluster can be started
-#   fetch [extended]   get all that can be had, for `make test` or also for `make test-extended`; goes on after a failure
+#   fetch [TIER]       get all that can be had for `make test`; goes on after a failure
 #   missing            print a line "KEY<TAB>what is lacking; remedy" for each kind of thing that is not usable
 #
+# The TIER extended adds what `make test-extended` needs, and variants also what the variants of `make gate` need.
 # With COMPILE_TOOLS=1, fetch compiles what no package provides.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -24,7 +25,8 @@ check() {
   all=$(
     echo "$compilers"
     obstacles
-    [[ ${1:-} != extended ]] || extended_obstacles
+    if [[ ${1:-} == extended || ${1:-} == variants ]]; then extended_obstacles; fi
+    if [[ ${1:-} == variants ]]; then kernel_obstacle; fi
   )
   if [[ -n $all ]]; then
     echo 'This machine lacks:'
@@ -63,13 +65,17 @@ fetch_extended() {
   for name in helm prometheus promtool; do attempt "$name" tools/program.sh "$name"; done
   if tests/released.sh --available last; then attempt 'the last release' tests/released.sh last; fi
   for name in network-managers ssh packaging lint; do attempt "the packages for $name" unpack_set "$name"; done
+  for name in 11 13; do attempt "a root of Debian $name" tests/packaging/debian-root.sh "$name"; done
+  for name in mdbook actionlint cargo-deny; do attempt "$name" tools/program.sh "$name"; done
+}
+
+fetch_variants() {
+  fetch_extended
   if [[ -z $(kernel_obstacle) ]]; then
     attempt qemu unpack_set vm
     attempt 'a kernel for qemu' unpack_kernel
   fi
-  for name in 11 13; do attempt "a root of Debian $name" tests/packaging/debian-root.sh "$name"; done
   attempt 'the oldest Kubernetes' with_oldest fetch_kubernetes
-  for name in mdbook actionlint cargo-deny; do attempt "$name" tools/program.sh "$name"; done
 }
 
 missing() {
@@ -79,9 +85,10 @@ missing() {
 
 case $* in
   path) echo "$TEST_PATH" ;;
-  check | 'check extended' | 'check demo') check "${2:-}" ;;
+  check | 'check extended' | 'check variants' | 'check demo') check "${2:-}" ;;
   fetch | 'fetch ') fetch ;;
   'fetch extended') fetch_extended ;;
+  'fetch variants') fetch_variants ;;
   missing) missing ;;
   *)
     sed -n '2,/^set/{/^#/s/^# \{0,1\}//p}' tests/setup.sh >&2

@@ -1,50 +1,64 @@
 #!/usr/bin/env bash
 # soak.sh [PART...]: what repeats tests with more counts or on another platform, with the programs of `make install`; or these
 # parts of it. A part builds what it needs. One that fails does not stop the others; the run ends with a list of all failures. The output
-# of each part is kept in target/soak.
+# of each part is kept in target/soak. With SOAK_BUILD=test the programs are those of the tests, which saves compiling them again.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/common.sh
 
 export KUBE_VIP_BIN_DIR=$PWD/target/release KUBE_VIP_IMAGES=$PWD/target/images RUST_BACKTRACE=0
+SOAK_BUILD=${SOAK_BUILD:-release}
+if [[ $SOAK_BUILD == test ]]; then export KUBE_VIP_BIN_DIR=$PWD/target/test/bin KUBE_VIP_IMAGES=$PWD/target/test/images; fi
 unset REGISTRY KUBE_VIP_IMAGE PLATFORM MAKEFLAGS # the programs are for this machine, and the manifests name localhost
 PATH=$(tests/setup.sh path):$PATH
 OUTPUT=target/soak
 BED=tests/bed/bed.sh
 ALSO=() # tests beside the scenario of networks
 PARTS=(
-  'seeds          SEEDS (100000) runs of the simulations'
-  'properties     the property tests with PROPERTY_SEEDS (20) random seeds'
-  'cargo-test     plain cargo test without root, CARGO_TEST_RUNS (3) times'
-  'providers      STOPS (300) stops of one of two cloud providers'
-  'faults         FAULTS (300) faults on a segment alone'
-  'walk           WALK_SEEDS (1 to 10) walks of WALK_STEPS (150) edits and faults on real processes, WALKS_AT_ONCE (2) side by side'
-  'limits         memory with 200 Services at every limit'
-  'preferred      a preferred node takes its address back after a minute'
-  'kills          KILLS (200) rounds of kill -9 on the cluster'
-  'cuts           CUTS (100) pulled cables on the cluster, with each of two hello intervals'
-  'control-plane  all tests with three control planes, also those that count moves'
-  'kubeadm        a cluster that kubeadm makes through raft peers'
-  'year           every control plane of a kubeadm cluster is replaced, upgraded and gets new certificates, beside a client'
-  'systemd        a real systemd with networkd and DHCP: reboots of an owner, and the Debian package from installation to purge'
-  'kine           the control-plane address on API servers with kine and MariaDB, as in k3s with MySQL'
-  'upgrade        nodes beside those of 0.2.0 to 0.5.0; a cluster is rolled from each of 0.1.0 to 0.5.0, and back'
-  'original       the way back to the original kube-vip and its cloud provider, and forth again'
-  'gitops         Helm, kustomize, Argo CD, OpenTofu and the apply engine of Flux, with the files of examples/'
-  'gateways       the Services of gateways, and Traefik with a real Gateway'
-  'metallb        the migration guide, from the controller and the speakers of MetalLB'
-  'e2e            the end-to-end specs of Kubernetes for load balancers, with IPv4 and with IPv6'
-  'e2e-dsr        the same with svc_dsr=true, with IPv4 and kube-proxy in the modes nftables and iptables'
-  'linux-5.10     the failover scenarios on the kernel of Debian 11, in a virtual machine'
-  'bonds          active-backup, 802.3ad, balance-alb and a VLAN on a bridge, in that virtual machine'
-  'vlans          VLAN interfaces and gateways of pools, in that virtual machine'
-  'networks       kube-proxy in the modes iptables and ipvs, Flannel, Cilium, and a cluster with IPv6 alone'
-  'kubernetes     whole clusters of the oldest and of the newest version'
-  'arm            arm64 and armv7: wire formats and command lines in qemu-user, a VIP in a virtual machine'
-  'dockerfiles    both Dockerfiles compile from source, for this machine and across'
+  'lab-variants      the labs that CI leaves out: further peers, kernels and orders of one behaviour'
+  'cluster-variants  the same on the clusters'
+  'seeds             SEEDS (100000) runs of the simulations; with AFTER_CI=1 those after the seeds of CI, and fewer of the slow ones'
+  'properties        the property tests with PROPERTY_SEEDS (20) random seeds'
+  'cargo-test        plain cargo test without root, CARGO_TEST_RUNS (3) times'
+  'providers         STOPS (300) stops of one of two cloud providers'
+  'faults            FAULTS (300) faults on a segment alone'
+  'walk              WALK_SEEDS (1 to 10) walks of WALK_STEPS (150) edits and faults on real processes, WALKS_AT_ONCE (2) side by side'
+  'limits            memory with 200 Services at every limit'
+  'preferred         a preferred node takes its address back after a minute'
+  'kills             KILLS (200) rounds of kill -9 on the cluster'
+  'cuts              CUTS (100) pulled cables on the cluster, with each of two hello intervals'
+  'control-plane     all tests with three control planes, also those that count moves'
+  'kubeadm           a cluster that kubeadm makes through raft peers'
+  'year              every control plane of a kubeadm cluster is replaced, upgraded and gets new certificates, beside a client'
+  'systemd           a real systemd with networkd and DHCP: reboots of an owner, and the Debian package from installation to purge'
+  'kine              the control-plane address on API servers with kine and MariaDB, as in k3s with MySQL'
+  'upgrade           nodes beside those of OLD_VERSIONS (0.1.0 to 0.6.0); a cluster is rolled from each, and back'
+  'original          the way back to the original kube-vip and its cloud provider, and forth again'
+  'gitops            Helm, kustomize, Argo CD, OpenTofu and the apply engine of Flux, with the files of examples/'
+  'gateways          the Services of gateways, and Traefik with a real Gateway'
+  'metallb           the migration guide, from the controller and the speakers of MetalLB'
+  'e2e               the end-to-end specs of Kubernetes for load balancers, with IPv4 and with IPv6'
+  'e2e-dsr           the same with svc_dsr=true, with IPv4 and kube-proxy in the modes nftables and iptables'
+  'linux-5.10        the failover scenarios on the kernel of Debian 11, in a virtual machine'
+  'bonds             active-backup, 802.3ad, balance-alb and a VLAN on a bridge, in that virtual machine'
+  'vlans             VLAN interfaces and gateways of pools, in that virtual machine'
+  'networks          kube-proxy in the modes iptables and ipvs, Flannel, Cilium, and a cluster with IPv6 alone'
+  'kubernetes        whole clusters of the oldest and of the newest version'
+  'arm               arm64 and armv7: wire formats and command lines in qemu-user, a VIP in a virtual machine'
+  'dockerfiles       both Dockerfiles compile from source, for this machine and across'
 )
 
-build() { make --no-print-directory "$@"; }
+# build TARGET...: of the Makefile.
+build() {
+  if [[ $SOAK_BUILD == test && $* == static ]]; then
+    tests/build.sh extended
+  elif [[ $SOAK_BUILD == test && $* == images ]]; then
+    tests/build.sh extended
+    packaging/images.sh "$KUBE_VIP_IMAGES" "$KUBE_VIP_BIN_DIR"
+  else
+    make --no-print-directory "$@"
+  fi
+}
 
 # test_program TARGET: prints the program with the tests of that target, from the build of `make test-extended`.
 test_program() {
@@ -99,12 +113,13 @@ netns_tests_in_vm() {
 # Runs the unit tests of the packages with property tests, with other seeds than that of .cargo/config.toml.
 vary_property_seeds() {
   local round seed
-  local command=(cargo test --locked --quiet --config tests/optimised.toml --lib --package={announcer-{base,core,election},ipam,shared,types})
+  # So many rounds are worth optimising the tests themselves.
+  local command=(env RUSTC_WORKSPACE_WRAPPER= cargo test --locked --quiet --config tests/optimised.toml --lib --package={announcer-{base,core,election},ipam,shared,types})
   for ((round = 1; round <= ${PROPERTY_SEEDS:-20}; round++)); do
     seed=$((RANDOM << 15 | RANDOM))
     say "round $round, seed $seed"
-    if ! PROPTEST_RNG_SEED=$seed "${command[@]}"; then
-      echo "the soak stops at seed $seed; again with: PROPTEST_RNG_SEED=$seed ${command[*]}"
+    if ! PROPERTY_CASES=all PROPTEST_RNG_SEED=$seed "${command[@]}"; then
+      echo "the soak stops at seed $seed; again with: PROPERTY_CASES=all PROPTEST_RNG_SEED=$seed ${command[*]}"
       return 1
     fi
   done
@@ -130,13 +145,29 @@ plain_cargo_test() {
 
 upgrade_from_older_releases() {
   local version
+  local -a versions
+  read -ra versions <<<"${OLD_VERSIONS:-0.6.0 0.5.0 0.4.0 0.3.0 0.2.0 0.1.0}"
   "$BED" build
   build static
-  for version in 0.5.0 0.4.0 0.3.0 0.2.0 0.1.0; do
+  for version in "${versions[@]}"; do
     tests/released.sh "$version" >/dev/null # the test cluster has no route to the outside
     UPGRADE_FROM=$version cluster_tests disruptive::upgrade
   done
-  run_tests netns --test-threads=1 0_5_0 0_4_0 0_3_0 0_2_0
+  # A lab beside an older release has its version in its name, as 0_6_0.
+  run_tests netns --test-threads=1 "${versions[@]//./_}"
+  if [[ " ${versions[*]} " == *' 0.6.0 '* ]]; then UPGRADE_FROM=0.6.0 run_tests compatibility edited_services::; fi
+}
+
+play_seeds() {
+  local arguments=("$OUTPUT/seeds-progress.json")
+  if [[ -n ${AFTER_CI:-} ]]; then arguments=(--after-ci "$OUTPUT/seeds-after-ci-progress.json"); fi
+  if [[ $SOAK_BUILD == test ]]; then
+    tests/build.sh extended
+    choose_platform native
+    "${CARGO_TARGET_DIR:-target}/$TARGET/debug/seeds" "${arguments[@]}"
+  else
+    cargo run --locked --release --package simulation --bin seeds -- "${arguments[@]}"
+  fi
 }
 
 # Plays each seed in a process of its own, with the build of the tests, and ends with one line for each.
@@ -161,7 +192,9 @@ random_walks() {
 # run PART
 run() {
   case $1 in
-    seeds) cargo run --locked --release --package simulation --bin seeds -- "$OUTPUT/seeds-progress.json" ;;
+    lab-variants) REQUIRE_ALL=1 tests/test.sh --variants --only labs ;;
+    cluster-variants) REQUIRE_ALL=1 tests/test.sh --variants --only clusters ;;
+    seeds) play_seeds ;;
     properties) vary_property_seeds ;;
     cargo-test) plain_cargo_test ;;
     providers | faults)
@@ -292,13 +325,13 @@ for part in "${WANTED[@]}"; do
   status=$?
   set -e
   if ((status == 0)); then result=passed; else result=FAILED FAILED+=("$part"); fi
-  SUMMARY+=("$(printf '%6d s  %-15s%s' $((SECONDS - since)) "$part" "$result")")
+  SUMMARY+=("$(printf '%6d s  %-18s%s' $((SECONDS - since)) "$part" "$result")")
 done
 
 printf '%s\n' '' "${SUMMARY[@]}"
 for part in "${FAILED[@]}"; do
   printf '\n%s failed; again with "make soak PART=%s". From %s:\n' "$part" "$part" "$OUTPUT/$part.log"
-  grep -E '^test .* FAILED|^the soak stops' "$OUTPUT/$part.log" || tail -n 5 "$OUTPUT/$part.log"
+  grep -E '^test .* FAILED|^ *[0-9]+s  FAILED|^the soak stops' "$OUTPUT/$part.log" || tail -n 5 "$OUTPUT/$part.log"
 done
 echo "soak: $((${#WANTED[@]} - ${#FAILED[@]})) passed, ${#FAILED[@]} failed"
 ((${#FAILED[@]} == 0))

@@ -124,6 +124,8 @@ impl Site {
         script.env_clear().env("HOME", self.folder.path()).env("KUBECONFIG", self.bare.admin());
         script.env("PATH", format!("{}:/usr/bin:/bin", self.folder.join("bin").display()));
         script.env("RANGE", "192.0.2.200-192.0.2.220").env("NODES", "root@n1 root@n2 root@n3");
+        // As in tests/test.sh: a third of kubectl's time would go into collecting garbage.
+        script.env("GOGC", "400");
         script.envs(variables.iter().copied());
         let ended = run(script).await?;
         Ok(Outcome {

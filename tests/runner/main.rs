@@ -3,40 +3,56 @@
 //! ```text
 //!   catalog    the tests that exist            suites     tier, queue and needs of each (tests/suites.txt)
 //!   schedule   what runs beside what           process    one test, with its log, time limit and processor time
-//!   report     what is printed and recorded
+//!   report     what is printed and recorded     times      wall and CPU time of the build and of each queue
+//!   kernel_log warnings of netfilter, with the tests that ran then
 //! ```
 
 #![allow(clippy::print_stdout, reason = "the results are the output")]
 
 mod catalog;
+mod kernel_log;
 mod process;
 mod report;
 mod schedule;
 mod suites;
+mod times;
 
 use anyhow::{Context, Result, bail};
 use report::Report;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
-use suites::{Selection, Suites, Tier};
+use suites::{Part, Selection, Suites, Tier};
 use tests::process::output;
+use times::TimeTable;
 use tokio::process::Command;
 
-const USAGE: &str = "usage: tests/test.sh [--extended] [--list] [--repeat COUNT] [NAME...]";
+const USAGE: &str = "usage: tests/test.sh [--extended | --all | --variants] [--only lints|labs|clusters] [--list] [--repeat COUNT] [NAME...]";
 
 struct Options {
     selection: Selection,
     /// The tests are those of the optimised build.
     is_extended: bool,
+    part: Option<Part>,
     only_lists: bool,
     repetitions: usize,
+}
+
+impl Options {
+    /// The parts of a run have logs of their own, so that one does not replace those of another.
+    fn log_name(&self) -> String {
+        match self.part {
+            Some(part) => format!("{}-{part:?}", self.selection.name()).to_lowercase(),
+            None => self.selection.name().to_owned(),
+        }
+    }
 }
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<ExitCode> {
     let options = parse(std::env::args().skip(1))?;
     let suites = Suites::parse(&std::fs::read_to_string("tests/suites.txt")?)?;
-    let jobs = suites.select(catalog::all().await?, &options.selection)?;
+    let mut jobs = suites.select(catalog::all().await?, &options.selection)?;
+    jobs.retain(|job| options.part.is_none_or(|part| job.queue.part() == part));
     if options.only_lists {
         for job in &jobs {
             println!("{}", job.test.name);
@@ -55,8 +71,10 @@ async fn main() -> Result<ExitCode> {
         }
     }
 
-    let name = options.selection.name();
-    schedule::run(&runnable, &format!("target/test/logs/{name}"), &report).await?;
+    let name = options.log_name();
+    let time_table = TimeTable::with_build();
+    schedule::run(&runnable, &format!("target/test/logs/{name}"), &report, &time_table).await?;
+    print!("\n{time_table}");
     let times = format!("target/test/logs/{name}.tsv");
     std::fs::write(&times, report.times())?;
     println!("Seconds and processor time of each test: {times}");
@@ -79,6 +97,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
     let mut options = Options {
         selection: Selection::Tier(Tier::Test),
         is_extended: false,
+        part: None,
         only_lists: false,
         repetitions: 1,
     };
@@ -88,6 +107,22 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options> {
             "--extended" => {
                 options.selection = Selection::Tier(Tier::Extended);
                 options.is_extended = true;
+            }
+            "--all" => {
+                options.selection = Selection::All;
+                options.is_extended = true;
+            }
+            "--variants" => {
+                options.selection = Selection::Tier(Tier::Variant);
+                options.is_extended = true;
+            }
+            "--only" => {
+                options.part = Some(match arguments.next().as_deref() {
+                    Some("lints") => Part::Lints,
+                    Some("labs") => Part::Labs,
+                    Some("clusters") => Part::Clusters,
+                    _ => bail!(USAGE),
+                });
             }
             "--check" => options.selection = Selection::Check,
             "--list" => options.only_lists = true,

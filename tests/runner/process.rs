@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// /proc counts in these, on every processor that Linux runs on (USER_HZ).
-const TICK: Duration = Duration::from_millis(10);
+pub(crate) const TICK: Duration = Duration::from_millis(10);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// After SIGTERM a script removes the cluster that it has started.
 const TERMINATION_TIMEOUT: Duration = Duration::from_secs(30);

@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 const MIN_PRINTED_TIME: Duration = Duration::from_secs(1);
 /// Of the log of a test that has failed.
 const PRINTED_LINES: usize = 100;
+/// A warning that repeats must not push the failures out of the last lines.
+const SUMMARISED_WARNINGS: usize = 5;
 
 pub(crate) struct Report {
     /// A test that cannot run on this machine fails the run.
@@ -18,12 +20,26 @@ pub(crate) struct Report {
     outcomes: RefCell<Vec<(String, Outcome)>>,
     /// The number of tests that cannot run, by cause and remedy.
     skipped: BTreeMap<String, usize>,
+    kernel_warnings: RefCell<Vec<String>>,
 }
 
 impl Report {
     pub(crate) fn new(requires_all: bool) -> Self {
-        let outcomes = RefCell::default();
-        Self { requires_all, started: Instant::now(), outcomes, skipped: BTreeMap::new() }
+        Self {
+            requires_all,
+            started: Instant::now(),
+            outcomes: RefCell::default(),
+            skipped: BTreeMap::new(),
+            kernel_warnings: RefCell::default(),
+        }
+    }
+
+    /// Prints `warnings` now, and again in the summary.
+    pub(crate) fn add_kernel_warnings(&self, warnings: Vec<String>) {
+        for warning in warnings {
+            self.say(&format!("kernel: {warning}"));
+            self.kernel_warnings.borrow_mut().push(warning);
+        }
     }
 
     pub(crate) fn skip(&mut self, remedy: &str) {
@@ -83,6 +99,9 @@ impl Report {
         let outcomes = self.outcomes.borrow();
         let failed = outcomes.len() - self.passed();
         let mut text = String::new();
+        for warning in self.kernel_warnings.borrow().iter().take(SUMMARISED_WARNINGS) {
+            text += &format!("\nThe kernel has logged this, which fails no test:\n  {warning}\n");
+        }
         if failed > 0 {
             text += "\nThese tests failed; each command repeats one of them:\n";
         }
@@ -155,6 +174,15 @@ mod tests {
             assert!(report.summary(1, "tests/test.sh").contains("2  not root; use sudo"));
             assert_eq!(report.is_success(1), !requires_all);
         }
+    }
+
+    #[test]
+    fn warning_of_the_kernel_is_shown_and_fails_nothing() {
+        let report = Report::new(true);
+        report.add("a::one", outcome(true));
+        report.add_kernel_warnings(vec!["WARNING: at net/netfilter".to_owned()]);
+        assert!(report.summary(1, "tests/test.sh").contains("WARNING: at net/netfilter"));
+        assert!(report.is_success(1));
     }
 
     #[test]

@@ -1,12 +1,15 @@
-//! What runs beside what. The queues follow each other, because addresses rightly move on a segment without processor time. Only the queue
-//! `idle` runs beside them, with the time that they leave.
+//! What runs beside what. The queues follow each other, because addresses rightly move on a segment without processor time. Only the queues
+//! `idle` and `lint` run beside them, with the time that they leave.
 
+use crate::kernel_log::{self, KernelLog};
 use crate::process::{self, Outcome};
 use crate::report::Report;
-use crate::suites::{Job, Queue};
+use crate::suites::{Job, Part, Queue};
+use crate::times::{Stopwatch, TimeTable};
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
-use std::path::PathBuf;
+use std::cell::RefCell;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 use tests::api_server::pool::{Pool, SOCKET_VARIABLE};
@@ -21,7 +24,7 @@ const MAX_LABS: usize = 16;
 const TESTS_ON_SHARED_CLUSTER: usize = 3;
 /// Every wait in a test has a deadline; this ends one that hangs all the same.
 const TIME_LIMIT: Duration = Duration::from_mins(10);
-/// Those of the queue `idle` may get no processor until all others have ended.
+/// Those of the queues `idle` and `lint` may get no processor until all others have ended.
 const IDLE_TIME_LIMIT: Duration = Duration::from_mins(60);
 const BED: &str = "tests/bed/bed.sh";
 
@@ -29,14 +32,20 @@ struct Schedule<'a> {
     jobs: &'a [Job],
     logs: PathBuf,
     report: &'a Report,
+    times: &'a TimeTable,
+    kernel_log: RefCell<KernelLog>,
     processors: usize,
 }
 
 /// Runs `jobs`, until all have ended or a signal comes. Their logs replace those in the folder `logs`.
-pub(crate) async fn run(jobs: &[Job], logs: &str, report: &Report) -> Result<()> {
+pub(crate) async fn run(
+    jobs: &[Job],
+    logs: &str,
+    report: &Report,
+    times: &TimeTable,
+) -> Result<()> {
     // The pods of a cluster that is up would be those of an earlier build.
-    let on_cluster = [Queue::Cluster, Queue::ClusterShared, Queue::ControlPlanes];
-    if jobs.iter().any(|job| on_cluster.contains(&job.queue)) {
+    if jobs.iter().any(|job| job.queue.part() == Part::Clusters) {
         let is_up = Command::new(BED).arg("status").output()?.status.success();
         ensure!(!is_up, "a test cluster is up; remove it with `{BED} down`");
     }
@@ -45,7 +54,8 @@ pub(crate) async fn run(jobs: &[Job], logs: &str, report: &Report) -> Result<()>
     }
     std::fs::create_dir_all(logs)?;
     let processors = std::thread::available_parallelism()?.get();
-    let schedule = Schedule { jobs, logs: logs.into(), report, processors };
+    let kernel_log = RefCell::new(KernelLog::open(Path::new(kernel_log::DEVICE)));
+    let schedule = Schedule { jobs, logs: logs.into(), report, times, kernel_log, processors };
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut hangup = signal(SignalKind::hangup())?;
@@ -59,14 +69,21 @@ pub(crate) async fn run(jobs: &[Job], logs: &str, report: &Report) -> Result<()>
 
 impl Schedule<'_> {
     async fn all(&self) -> Result<()> {
-        futures::future::try_join(self.idle(), self.in_real_time()).await?;
+        let stopwatch = Stopwatch::start();
+        let idle = absolute("tests/idle.sh")?;
+        let (lints, pure) = (self.jobs_of(&[Queue::Lint]), self.jobs_of(&[Queue::Idle]));
+        let wrapper = [idle.as_str()];
+        tokio::try_join!(
+            // They wait for each other's lock on the folder that cargo builds in.
+            self.queue(&lints, 1, &wrapper),
+            self.queue(&pure, self.processors, &wrapper),
+            self.in_real_time(),
+        )?;
         // A host may pause a virtual machine that keeps its processors busy, also with tests of the lowest priority.
-        self.queue(&self.jobs_of(&[Queue::Quiet]), self.processors, &[]).await
-    }
-
-    async fn idle(&self) -> Result<()> {
-        let wrapper = absolute("tests/idle.sh")?;
-        self.queue(&self.jobs_of(&[Queue::Idle]), self.processors, &[&wrapper]).await
+        self.queue(&self.jobs_of(&[Queue::Quiet]), self.processors, &[]).await?;
+        self.report.add_kernel_warnings(self.kernel_log.borrow_mut().new_reports());
+        self.times.add_total(&stopwatch);
+        Ok(())
     }
 
     async fn in_real_time(&self) -> Result<()> {
@@ -115,7 +132,10 @@ impl Schedule<'_> {
             KEEP_BED=1 "$0" run tests/on-bed.sh true"#;
         start.args(["-c", script, BED]);
         start.env("BED_CONTROL_PLANES", control_planes.to_string());
-        let started = process::run(start, self.new_log("cluster"), TIME_LIMIT).await?;
+        let name = if control_planes == 1 { "start of cluster" } else { "start of control-planes" };
+        let stopwatch = Stopwatch::start();
+        let started = self.run_watching_kernel(name, start, self.new_log("cluster")).await?;
+        self.times.add(name, &stopwatch, 0, started.processor_time);
         if !started.has_passed {
             for job in jobs {
                 self.report.add(&job.test.name, Outcome { log: started.log.clone(), ..started });
@@ -135,21 +155,43 @@ impl Schedule<'_> {
         self.jobs.iter().filter(|job| queues.contains(&job.queue)).collect()
     }
 
-    /// Runs `width` of `jobs` at once. `wrapper` is the arguments of `env` before each command.
+    /// Runs `width` of `jobs` at once, which are of one queue. `wrapper` is the arguments of `env` before each command.
     async fn queue(&self, jobs: &[&Job], width: usize, wrapper: &[&str]) -> Result<()> {
+        let Some(first) = jobs.first() else { return Ok(()) };
+        let stopwatch = Stopwatch::start();
         let running = stream::iter(jobs).map(|job| self.job(job, wrapper));
-        running.buffer_unordered(width).try_collect().await
+        let times: Vec<Duration> = running.buffer_unordered(width).try_collect().await?;
+        self.times.add(first.queue.name(), &stopwatch, jobs.len(), times.iter().sum());
+        Ok(())
     }
 
-    async fn job(&self, job: &Job, wrapper: &[&str]) -> Result<()> {
+    /// Returns the processor time of `job`.
+    async fn job(&self, job: &Job, wrapper: &[&str]) -> Result<Duration> {
         let test = &job.test;
         let mut command = Command::new("env");
         command.args(wrapper).args(&test.command).current_dir(&test.folder);
         command.env(DETAILS_VARIABLE, "1");
-        let limit = if job.queue == Queue::Idle { IDLE_TIME_LIMIT } else { TIME_LIMIT };
-        let outcome = process::run(command, self.new_log(&test.name), limit).await?;
+        let log = self.new_log(&test.name);
+        let outcome = match job.queue {
+            // These leave the network alone.
+            Queue::Idle | Queue::Lint => process::run(command, log, IDLE_TIME_LIMIT).await?,
+            _ => self.run_watching_kernel(&test.name, command, log).await?,
+        };
+        let processor_time = outcome.processor_time;
         self.report.add(&test.name, outcome);
-        Ok(())
+        Ok(processor_time)
+    }
+
+    async fn run_watching_kernel(
+        &self,
+        name: &str,
+        command: Command,
+        log: PathBuf,
+    ) -> Result<Outcome> {
+        self.report.add_kernel_warnings(self.kernel_log.borrow_mut().start(name));
+        let outcome = process::run(command, log, TIME_LIMIT).await;
+        self.report.add_kernel_warnings(self.kernel_log.borrow_mut().end(name));
+        outcome
     }
 
     /// A test that is repeated gets a log for each time.

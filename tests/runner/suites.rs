@@ -7,12 +7,15 @@ use anyhow::{Context, Result, bail, ensure};
 pub(crate) enum Tier {
     Test,
     Extended,
-    Both,
+    Variant,
+    /// Each of the three above.
+    Every,
     Soak,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Queue {
+    Lint,
     Idle,
     Lab,
     Heavy,
@@ -22,8 +25,53 @@ pub(crate) enum Queue {
     Quiet,
 }
 
+impl Queue {
+    const ALL: [Self; 8] = [
+        Self::Lint,
+        Self::Idle,
+        Self::Lab,
+        Self::Heavy,
+        Self::Cluster,
+        Self::ClusterShared,
+        Self::ControlPlanes,
+        Self::Quiet,
+    ];
+
+    /// As in tests/suites.txt.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Lint => "lint",
+            Self::Idle => "idle",
+            Self::Lab => "lab",
+            Self::Heavy => "heavy",
+            Self::Cluster => "cluster",
+            Self::ClusterShared => "cluster-shared",
+            Self::ControlPlanes => "control-planes",
+            Self::Quiet => "quiet",
+        }
+    }
+
+    pub(crate) const fn part(self) -> Part {
+        match self {
+            Self::Lint => Part::Lints,
+            Self::Idle | Self::Lab | Self::Heavy | Self::Quiet => Part::Labs,
+            Self::Cluster | Self::ClusterShared | Self::ControlPlanes => Part::Clusters,
+        }
+    }
+}
+
+/// The queues that one machine runs, where a run is divided. Each queue is in one part.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Part {
+    Lints,
+    Labs,
+    Clusters,
+}
+
 pub(crate) enum Selection {
     Tier(Tier),
+    /// The tiers `test` and `extended`, which a change has to pass.
+    All,
     /// The tests of the tier `test` that need nothing but Rust.
     Check,
     /// The tests with one of these texts in their name.
@@ -35,26 +83,27 @@ impl Selection {
     pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::Tier(Tier::Extended) => "test-extended",
+            Self::Tier(Tier::Variant) => "variants",
             Self::Tier(_) => "test",
+            Self::All => "all",
             Self::Check => "check",
             Self::Names(_) => "selected",
         }
     }
 
     /// Returns whether tests/build.sh has compiled all tests of `tier` for this selection.
-    fn has_compiled(&self, tier: Tier) -> bool {
+    const fn has_compiled(&self, tier: Tier) -> bool {
         match self {
-            Self::Tier(Tier::Test) | Self::Check => matches!(tier, Tier::Test | Tier::Both),
-            Self::Tier(_) => tier != Tier::Test,
-            // Names can be run with either build.
-            Self::Names(_) => false,
+            Self::Tier(Tier::Test) | Self::Check => matches!(tier, Tier::Test | Tier::Every),
+            Self::Tier(_) | Self::All | Self::Names(_) => true,
         }
     }
 
     fn includes(&self, job: &Job) -> bool {
         let name = &job.test.name;
         match self {
-            Self::Tier(tier) => job.tier == *tier || job.tier == Tier::Both,
+            Self::Tier(tier) => job.tier == *tier || job.tier == Tier::Every,
+            Self::All => matches!(job.tier, Tier::Test | Tier::Extended | Tier::Every),
             Self::Check => job.tier == Tier::Test && job.needs.is_empty(),
             // Those of the soak may need another kind of cluster, so a part of a name does not select them.
             Self::Names(names) if job.tier == Tier::Soak => names.contains(name),
@@ -90,20 +139,13 @@ impl Rule {
         let tier = match *tier {
             "test" => Tier::Test,
             "extended" => Tier::Extended,
-            "both" => Tier::Both,
+            "variant" => Tier::Variant,
+            "every" => Tier::Every,
             "soak" => Tier::Soak,
             other => bail!("there is no tier {other}"),
         };
-        let queue = match *queue {
-            "idle" => Queue::Idle,
-            "lab" => Queue::Lab,
-            "heavy" => Queue::Heavy,
-            "cluster" => Queue::Cluster,
-            "cluster-shared" => Queue::ClusterShared,
-            "control-planes" => Queue::ControlPlanes,
-            "quiet" => Queue::Quiet,
-            other => bail!("there is no queue {other}"),
-        };
+        let known = Queue::ALL.into_iter().find(|known| known.name() == *queue);
+        let queue = known.with_context(|| format!("there is no queue {queue}"))?;
         let needs = needs.iter().map(ToString::to_string).collect();
         Ok(Self { tier, queue, pattern: (*pattern).to_owned(), needs })
     }
@@ -175,10 +217,12 @@ mod tests {
         # comment
         soak     lab   netns::*old
         extended heavy netns::vm   vm
-        both     lab   netns::slow
+        variant  lab   netns::bird
+        every    lab   netns::slow
         test     lab   netns::     root
         test     idle  *";
-    const NAMES: [&str; 5] = ["ipam::a", "netns::a", "netns::a_old", "netns::slow", "netns::vm"];
+    const NAMES: [&str; 6] =
+        ["ipam::a", "netns::a", "netns::a_old", "netns::bird", "netns::slow", "netns::vm"];
 
     fn select(rules: &str, selection: &Selection) -> Result<Vec<Job>> {
         let test = |name: &str| Test { name: name.into(), command: Vec::new(), folder: ".".into() };
@@ -193,6 +237,8 @@ mod tests {
     fn first_matching_rule_sets_tier_and_order() {
         assert_eq!(names(&Selection::Tier(Tier::Test)), ["netns::slow", "netns::a", "ipam::a"]);
         assert_eq!(names(&Selection::Tier(Tier::Extended)), ["netns::vm", "netns::slow"]);
+        assert_eq!(names(&Selection::Tier(Tier::Variant)), ["netns::bird", "netns::slow"]);
+        assert_eq!(names(&Selection::All), ["netns::vm", "netns::slow", "netns::a", "ipam::a"]);
         assert_eq!(names(&Selection::Check), ["ipam::a"]);
     }
 
@@ -218,8 +264,9 @@ mod tests {
     #[test]
     fn every_rule_is_checked_by_a_tier_that_compiles_its_tests() {
         for (tier, expected) in [
-            ("test", [true, false]),
-            ("both", [true, true]),
+            ("test", [true, true]),
+            ("every", [true, true]),
+            ("variant", [false, true]),
             ("extended", [false, true]),
             ("soak", [false, true]),
         ] {

@@ -15,7 +15,7 @@ lacking() {
     servers) PATH=$PATH:/usr/lib/frr:/usr/libexec/frr:/usr/lib/systemd lacking_set servers fetch ;;
     network-managers | ssh) lacking_set "$1" 'fetch extended' ;;
     kubernetes) has_kubernetes || echo "etcd, kube-apiserver and kubectl; $(kubernetes_remedy fetch)" ;;
-    old-kubernetes) with_oldest has_kubernetes || echo "the oldest supported Kubernetes; $(kubernetes_remedy 'fetch extended')" ;;
+    old-kubernetes) with_oldest has_kubernetes || echo "the oldest supported Kubernetes; $(kubernetes_remedy 'fetch variants')" ;;
     cluster)
       lacking_cgroups
       has_kubernetes || echo "containerd and the kubelet; $(kubernetes_remedy fetch)"
@@ -31,8 +31,8 @@ lacking() {
     release) tests/released.sh --cached last || release_remedy ;;
     vm)
       kernel_obstacle | grep . && return
-      lacking_set vm 'fetch extended'
-      has_kernel || echo "a kernel of Debian; $(fetch_remedy 'fetch extended')"
+      lacking_set vm 'fetch variants'
+      has_kernel || echo "a kernel of Debian; $(fetch_remedy 'fetch variants')"
       ;;
     packaging)
       lacking_set cluster fetch
@@ -149,5 +149,4 @@ extended_obstacles() {
     { has_program helm && has_program prometheus; } || echo "a conda client, for Helm and Prometheus; $WITHOUT_CONDA"
   fi
   tests/released.sh --available last || release_remedy
-  kernel_obstacle
 }

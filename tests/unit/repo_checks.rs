@@ -310,6 +310,26 @@ fn build_of_the_tests_compiles_every_test_program() -> Result<()> {
     Ok(())
 }
 
+/// CI runs these tests from the programs that have all tests. So it would not notice a module that a plain `make test` does not compile.
+#[test]
+fn quick_programs_have_every_module_of_make_test() -> Result<()> {
+    for rule in read(&root().join("tests/suites.txt"))?.lines() {
+        let words = Vec::from_iter(rule.split_whitespace());
+        let ["test" | "every", _, pattern, ..] = words.as_slice() else { continue };
+        let path = Vec::from_iter(pattern.split("::").filter(|name| !name.is_empty()));
+        let [program, parents @ .., module] = path.as_slice() else { continue };
+        let quick = root().join("tests").join(program).join("quick.rs");
+        let text = read(&quick)?;
+        let mut scope = text.as_str();
+        for parent in parents {
+            let block = scope.split_once(&format!("mod {parent} {{")).unwrap_or_default().1;
+            scope = block.split('}').next().unwrap_or_default();
+        }
+        ensure!(scope.contains(&format!("mod {module};")), "{} lacks {pattern}", shown(&quick));
+    }
+    Ok(())
+}
+
 #[test]
 fn scripts_name_no_folder_of_one_machine() -> Result<()> {
     let scripts = files(&root(), "sh")?;

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # vm.sh PROGRAM [ARGUMENT...]: runs a test program as root in a virtual machine with the oldest kernel that Debian offers. It has
 # modules that the kernel of this machine may lack, such as 8021q and ip_vs, and faults that newer kernels do not have. Kernel, qemu and
-# tools are those of `tests/setup.sh fetch extended`. IN_VM is set for PROGRAM, and the kube-vip under test is there, too.
+# tools are those of `tests/setup.sh fetch variants`. IN_VM is set for PROGRAM, and the kube-vip under test is there, too.
 set -euo pipefail
 # shellcheck source=packaging/common.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../../../packaging/common.sh"
@@ -33,7 +33,7 @@ add_libraries() {
 # add_tool NAME [SET]: of an unpacked one, both the wrapper and the program.
 add_tool() {
   local file
-  file=$(type -P "$1") || die "$1 is missing; run tests/setup.sh fetch extended"
+  file=$(type -P "$1") || die "$1 is missing; run tests/setup.sh fetch variants"
   cp "$file" "$ROOT/bin/$1"
   if [[ $file == "$WRAPPERS/$1" && -n ${2:-} ]]; then
     file=$(file_of "$UNPACKED/$2" "$1")

@@ -72,7 +72,7 @@ impl Programs {
             let path = folder.join(program);
             ensure!(
                 path.exists(),
-                "{} is not there: run `tests/setup.sh fetch extended`",
+                "{} is not there: run `tests/setup.sh fetch variants`",
                 path.display()
             );
         }
