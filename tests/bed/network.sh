@@ -131,6 +131,10 @@ NEIGHBOURS=8192
 
 raise_limits() {
   local family number file old
+  if [[ ! -e /proc/sys/net/ipv4/neigh/default/gc_thresh3 ]]; then
+    say "the limits of the neighbor tables cannot be raised from here, as in a container. Tests with many addresses need $NEIGHBOURS in" \
+      'net.ipv4.neigh.default.gc_thresh1 to 3 of the host, and in the same for ipv6'
+  fi
   for family in ipv4 ipv6; do
     for number in 3 2 1; do # each stays above the one below it
       file=/proc/sys/net/$family/neigh/default/gc_thresh$number
