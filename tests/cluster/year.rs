@@ -21,6 +21,8 @@ use tests::segment::echo_clients::{ECHO, EchoClients};
 const SERVICE: IpAddr = ipv4(140);
 /// A Lease is renewed every second, and a client needs a moment to watch again after a reset.
 const MAX_WATCH_SILENCE: Duration = Duration::from_secs(3);
+/// The address leaves an API server that does not answer after 3.5 s (docs/reference/withdrawals.md).
+const MAX_WATCH_SILENCE_WITHOUT_SERVER: Duration = Duration::from_secs(5);
 /// While etcd elects a leader, no API server has anything to tell.
 const MAX_WATCH_SILENCE_WITHOUT_ETCD: Duration = Duration::from_secs(10);
 
@@ -126,7 +128,8 @@ impl Year {
             format!("apiserver stop {node}"),
             format!("apiserver start {node}"),
         ];
-        self.step(&format!("{node} gets new certificates"), &commands).await?;
+        let name = format!("{node} gets new certificates");
+        self.step_with_silence(&name, &commands, MAX_WATCH_SILENCE_WITHOUT_SERVER).await?;
         self.control_planes.settled().await
     }
 }
