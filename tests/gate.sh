@@ -41,7 +41,7 @@ has_passed() { grep -qs '^passed ' "$RESULTS/$1"; }
 
 run_part() {
   local since=$SECONDS result=passed
-  tests/soak.sh "$1" || result=FAILED
+  tests/soak.sh "$1" 8>&- || result=FAILED
   echo "$result $((SECONDS - since))" >"$RESULTS/$1"
 }
 
@@ -65,6 +65,9 @@ for part in "${WANTED[@]}"; do
   [[ " ${PARTS[*]} " == *" $part "* ]] || die "there is no part \"$part\"; the parts are: ${PARTS[*]}"
 done
 
+mkdir -p target
+exec 8>target/gate.lock
+flock --nonblock 8 || die 'another gate runs in this folder'
 forget_results_of_other_sources
 # Bash runs these when the part has ended, and before its result is written.
 trap 'exit 129' HUP
