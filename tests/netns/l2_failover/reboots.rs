@@ -216,9 +216,6 @@ async fn killed_owner_is_replaced_before_its_fence_time_is_over() -> Result<()> 
     segment.start_announcer("n1", &[("vip_hello_interval", "1s")])?;
     await_owner(&segment, INGRESS, "n1").await?;
     segment.start_announcer("n2", &[])?;
-    // `kill` waits for the nodes to settle, but does not see a process that has not entered its namespace yet.
-    let has_started = |line: &str| line.contains("starting kube-vip").then_some(());
-    segment.announcer("n2")?.line(0, has_started, "its start", LATER).await?;
 
     segment.announcer("n1")?.kill().await?;
     await_rounds(&segment, POD_PORT).await?;

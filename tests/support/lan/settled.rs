@@ -119,7 +119,8 @@ impl Lan {
     fn processes(&self) -> Result<Vec<Process>> {
         let mut found = Vec::new();
         for entry in std::fs::read_dir("/proc")? {
-            found.extend(self.process(&entry?.path()));
+            let folder = entry?.path();
+            found.extend(self.process(&folder, &command_line(&folder)?));
         }
         // The programs that start kube-vip have its command line, too.
         found.sort_by_key(|process| (process.node.clone(), process.status_port));
@@ -128,8 +129,7 @@ impl Lan {
     }
 
     /// The process of this folder of /proc, if it is one of those.
-    fn process(&self, folder: &Path) -> Option<Process> {
-        let command_line = std::fs::read_to_string(folder.join("cmdline")).ok()?;
+    fn process(&self, folder: &Path, command_line: &str) -> Option<Process> {
         if !["kube-vip\0manager\0", "kube-vip\0start\0"].iter().any(|it| command_line.contains(it))
         {
             return None;
@@ -153,6 +153,25 @@ impl Lan {
         let kubeconfig = setting("KUBECONFIG=").unwrap_or_default().to_owned();
         Some(Process { node: node.clone(), status_port, kubeconfig })
     }
+}
+
+/// The command line in this folder of /proc; it is empty if the process has ended.
+///
+/// # Errors
+/// A child of this test is in the middle of an `exec`. Its command line is then empty, or still ours, and it may become a kube-vip.
+fn command_line(folder: &Path) -> Result<String> {
+    let line = std::fs::read(folder.join("cmdline")).unwrap_or_default();
+    if line.is_empty() || line == std::fs::read("/proc/self/cmdline")? {
+        ensure!(!is_living_child(folder), "{} is starting a program", folder.display());
+    }
+    Ok(String::from_utf8_lossy(&line).into_owned())
+}
+
+fn is_living_child(folder: &Path) -> bool {
+    let status = std::fs::read_to_string(folder.join("status")).unwrap_or_default();
+    let is_child = status.contains(&format!("\nPPid:\t{}\n", std::process::id()));
+    // A process that has ended has no program.
+    is_child && folder.join("exe").read_link().is_ok()
 }
 
 fn parse_status(node: &str, page: &str) -> Result<Status> {
@@ -215,4 +234,48 @@ fn check_group(views: &[(&Status, &VipGroupStatus)]) -> Result<()> {
 
 fn hears(status: &Status, node: &str) -> bool {
     status.members.iter().any(|member| member.node == node && !member.silent)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::process::Command;
+
+    fn folder_of(child: &std::process::Child) -> std::path::PathBuf {
+        Path::new("/proc").join(child.id().to_string())
+    }
+
+    #[test]
+    fn child_that_has_just_been_started_is_never_overlooked() -> Result<()> {
+        for _ in 0..50 {
+            // Like a node's kube-vip, it is started through a chain of programs.
+            let mut child = Command::new("env").args(["env", "env", "sleep", "60"]).spawn()?;
+            let folder = folder_of(&child);
+            let line = loop {
+                match command_line(&folder) {
+                    Ok(line) if !line.starts_with("env\0") => break line,
+                    _ => {}
+                }
+            };
+            child.kill()?;
+            child.wait()?;
+            assert_eq!(line, "sleep\x0060\0");
+        }
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn child_that_has_ended_is_not_waited_for() -> Result<()> {
+        let mut child = Command::new("true").spawn()?;
+        let folder = folder_of(&child);
+        // Nobody has asked for its exit status, so it stays in /proc with an empty command line.
+        wait::answer("the end of the child", SOON, || async {
+            ensure!(command_line(&folder)?.is_empty());
+            Ok(())
+        })
+        .await?;
+        assert!(folder.exists());
+        child.wait()?;
+        Ok(())
+    }
 }
