@@ -8,16 +8,22 @@ use announcer_core::model::hello::Epoch;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use types::node_status::problem::ServiceCause;
 use types::node_status::{Status, VipGroupStatus};
 
 const DEFAULT_STATUS_PORT: u16 = 2112;
+/// As they stand in a command line in /proc.
+const KUBE_VIP_COMMANDS: [&str; 2] = ["kube-vip\0manager\0", "kube-vip\0start\0"];
+/// Of a command line or an environment. Those of kube-vip are far shorter.
+const MAX_WORDS_LENGTH: usize = 32 * 1024;
 
 /// Counts as a fault of a segment for as long as it lives.
 #[derive(Debug)]
@@ -120,7 +126,11 @@ impl Lan {
         let mut found = Vec::new();
         for entry in std::fs::read_dir("/proc")? {
             let folder = entry?.path();
-            found.extend(self.process(&folder, &command_line(&folder)?));
+            let command_line = read_words(&folder, "cmdline")?;
+            if KUBE_VIP_COMMANDS.iter().any(|command| command_line.contains(command)) {
+                let environment = read_words(&folder, "environ")?;
+                found.extend(self.process(&folder, &command_line, &environment));
+            }
         }
         // The programs that start kube-vip have its command line, too.
         found.sort_by_key(|process| (process.node.clone(), process.status_port));
@@ -128,19 +138,14 @@ impl Lan {
         Ok(found)
     }
 
-    /// The process of this folder of /proc, if it is one of those.
-    fn process(&self, folder: &Path, command_line: &str) -> Option<Process> {
-        if !["kube-vip\0manager\0", "kube-vip\0start\0"].iter().any(|it| command_line.contains(it))
-        {
-            return None;
-        }
+    /// The kube-vip of this folder of /proc, if it is one of those.
+    fn process(&self, folder: &Path, command_line: &str, environment: &str) -> Option<Process> {
         let namespace = std::fs::metadata(folder.join("ns/net")).ok()?.ino();
         let node = self.nodes().iter().find(|node| {
             let path = self.path(node);
             let is_entering = command_line.contains(&format!("--net={path}\0"));
             is_entering || std::fs::metadata(path).is_ok_and(|file| file.ino() == namespace)
         })?;
-        let environment = std::fs::read_to_string(folder.join("environ")).ok()?;
         let setting = |prefix: &str| {
             let mut words = environment.split('\0').chain(command_line.split('\0'));
             words.find_map(|word| word.strip_prefix(prefix))
@@ -155,16 +160,26 @@ impl Lan {
     }
 }
 
-/// The command line in this folder of /proc; it is empty if the process has ended.
+/// Reads `cmdline` or `environ` in this folder of /proc. They are empty if the process has ended.
 ///
 /// # Errors
-/// A child of this test is in the middle of an `exec`. Its command line is then empty, or still ours, and it may become a kube-vip.
-fn command_line(folder: &Path) -> Result<String> {
-    let line = std::fs::read(folder.join("cmdline")).unwrap_or_default();
-    if line.is_empty() || line == std::fs::read("/proc/self/cmdline")? {
+/// A child of this test is in the middle of an `exec`, and may become a kube-vip. Both files are then empty, or it still has our command line.
+fn read_words(folder: &Path, file: &str) -> Result<String> {
+    static OUR_COMMAND_LINE: LazyLock<String> =
+        LazyLock::new(|| read_at_once(Path::new("/proc/self/cmdline")));
+    let words = read_at_once(&folder.join(file));
+    if words.is_empty() || words == *OUR_COMMAND_LINE {
         ensure!(!is_living_child(folder), "{} is starting a program", folder.display());
     }
-    Ok(String::from_utf8_lossy(&line).into_owned())
+    Ok(words)
+}
+
+/// A second read could find the next program of the process, and add the end of its words to the start of these.
+fn read_at_once(path: &Path) -> String {
+    let mut buffer = vec![0; MAX_WORDS_LENGTH];
+    let length = File::open(path).and_then(|mut file| file.read(&mut buffer)).unwrap_or(0);
+    buffer.truncate(length);
+    String::from_utf8_lossy(&buffer).into_owned()
 }
 
 fn is_living_child(folder: &Path) -> bool {
@@ -247,12 +262,12 @@ mod tests {
 
     #[test]
     fn child_that_has_just_been_started_is_never_overlooked() -> Result<()> {
-        for _ in 0..50 {
+        for _ in 0..10 {
             // Like a node's kube-vip, it is started through a chain of programs.
-            let mut child = Command::new("env").args(["env", "env", "sleep", "60"]).spawn()?;
+            let mut child = Command::new("env").args(["env"; 12]).args(["sleep", "60"]).spawn()?;
             let folder = folder_of(&child);
             let line = loop {
-                match command_line(&folder) {
+                match read_words(&folder, "cmdline") {
                     Ok(line) if !line.starts_with("env\0") => break line,
                     _ => {}
                 }
@@ -270,7 +285,7 @@ mod tests {
         let folder = folder_of(&child);
         // Nobody has asked for its exit status, so it stays in /proc with an empty command line.
         wait::answer("the end of the child", SOON, || async {
-            ensure!(command_line(&folder)?.is_empty());
+            ensure!(read_words(&folder, "cmdline")?.is_empty());
             Ok(())
         })
         .await?;
