@@ -64,13 +64,14 @@ fetch_extended() {
   fetch
   for name in helm prometheus promtool; do attempt "$name" tools/program.sh "$name"; done
   if tests/released.sh --available last; then attempt 'the last release' tests/released.sh last; fi
-  for name in network-managers ssh packaging lint; do attempt "the packages for $name" unpack_set "$name"; done
+  for name in network-managers packaging lint; do attempt "the packages for $name" unpack_set "$name"; done
   for name in 11 13; do attempt "a root of Debian $name" tests/packaging/debian-root.sh "$name"; done
   for name in mdbook actionlint cargo-deny; do attempt "$name" tools/program.sh "$name"; done
 }
 
 fetch_variants() {
   fetch_extended
+  attempt 'the packages for ssh' unpack_set ssh
   if [[ -z $(kernel_obstacle) ]]; then
     attempt qemu unpack_set vm
     attempt 'a kernel for qemu' unpack_kernel

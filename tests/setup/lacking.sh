@@ -13,7 +13,8 @@ lacking() {
       lacking_set tools fetch
       ;;
     servers) PATH=$PATH:/usr/lib/frr:/usr/libexec/frr:/usr/lib/systemd lacking_set servers fetch ;;
-    network-managers | ssh) lacking_set "$1" 'fetch extended' ;;
+    network-managers) lacking_set network-managers 'fetch extended' ;;
+    ssh) lacking_set ssh 'fetch variants' ;;
     kubernetes) has_kubernetes || echo "etcd, kube-apiserver and kubectl; $(kubernetes_remedy fetch)" ;;
     old-kubernetes) with_oldest has_kubernetes || echo "the oldest supported Kubernetes; $(kubernetes_remedy 'fetch variants')" ;;
     cluster)

@@ -28,6 +28,19 @@ async fn one_client_cannot_take_all_connections() -> Result<()> {
 }
 
 #[tokio::test]
+async fn low_limit_of_open_files_is_raised() -> Result<()> {
+    let mut single = Single::backends().await?;
+    single.peers.wrapper = vec!["prlimit".into(), "--nofile=128:4096".into()];
+    single.start_balancer(BOTH).await?;
+    // Each takes two files.
+    let mut sessions = Session::open_many(&single.peers.lan, FRONT, 100).await?;
+    for session in &mut sessions {
+        session.echo().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn stalled_clients_cost_one_buffer_each_and_delay_nobody() -> Result<()> {
     const STALLED: u32 = 200;
     let mut single = Single::start(BOTH).await?;
