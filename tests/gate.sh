@@ -11,6 +11,8 @@ RESULTS=target/gate
 PARTS=(lab-variants cluster-variants upgrade gitops walk seeds)
 
 export SOAK_BUILD=test
+# `make soak` would repeat a failed part with other counts.
+export REPEAT_TARGET=gate
 # The release before the last, which CI no longer rolls from.
 export OLD_VERSIONS=0.6.0
 # Every fifth seed begins with the last release.

@@ -50,14 +50,17 @@ PARTS=(
 
 # build TARGET...: of the Makefile.
 build() {
-  if [[ $SOAK_BUILD == test && $* == static ]]; then
-    tests/build.sh extended
-  elif [[ $SOAK_BUILD == test && $* == images ]]; then
-    tests/build.sh extended
-    packaging/images.sh "$KUBE_VIP_IMAGES" "$KUBE_VIP_BIN_DIR"
-  else
-    make --no-print-directory "$@"
-  fi
+  local target
+  for target in "$@"; do
+    case $SOAK_BUILD:$target in
+      test:static) tests/build.sh extended ;;
+      test:images)
+        tests/build.sh extended
+        packaging/images.sh "$KUBE_VIP_IMAGES" "$KUBE_VIP_BIN_DIR"
+        ;;
+      *) make --no-print-directory "$target" ;;
+    esac
+  done
 }
 
 # test_program TARGET: prints the program with the tests of that target, from the build of `make test-extended`.
@@ -330,8 +333,8 @@ done
 
 printf '%s\n' '' "${SUMMARY[@]}"
 for part in "${FAILED[@]}"; do
-  printf '\n%s failed; again with "make soak PART=%s". From %s:\n' "$part" "$part" "$OUTPUT/$part.log"
-  grep -E '^test .* FAILED|^ *[0-9]+s  FAILED|^the soak stops' "$OUTPUT/$part.log" || tail -n 5 "$OUTPUT/$part.log"
+  printf '\n%s failed; again with "make %s PART=%s". From %s:\n' "$part" "${REPEAT_TARGET:-soak}" "$part" "$OUTPUT/$part.log"
+  grep -E '^test .* FAILED|^ *[0-9]+s  FAILED|^the soak stops|^failed seeds' "$OUTPUT/$part.log" || tail -n 5 "$OUTPUT/$part.log"
 done
 echo "soak: $((${#WANTED[@]} - ${#FAILED[@]})) passed, ${#FAILED[@]} failed"
 ((${#FAILED[@]} == 0))

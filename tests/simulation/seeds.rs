@@ -83,6 +83,12 @@ fn play_range(path: &str, sizes: Range<u64>, seeds: fn(&Simulation, u64) -> u64)
         let (first, end) = (seeds(simulation, sizes.start), seeds(simulation, done));
         println!("{}: played the seeds from {first} up to {end}", simulation.name);
     }
+    // A failure can be pages long, so the last lines of a soak show only this.
+    if !failures.is_empty() {
+        let runs = failed_runs(&simulations, &failures);
+        let names = runs.iter().map(|(simulation, seed)| format!("{} {seed}", simulation.name));
+        println!("failed seeds: {}", Vec::from_iter(names).join(", "));
+    }
     let lines: Vec<_> = failures.into_iter().map(|(_, failure)| failure).collect();
     ensure!(lines.is_empty(), "{} runs failed:\n{}", lines.len(), lines.join("\n"));
     println!("all seeds pass");
