@@ -24,7 +24,7 @@ export RUST_BACKTRACE=0
 # The tests start kubectl and Helm thousands of times, and a third of their time would go into collecting garbage.
 export GOGC=400
 # Most users run `make test` once, and the cache for the next build costs a tenth of the time and 3 GB. Single tests are run after each edit.
-if [[ -z $* || $* == --list ]]; then export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}; fi
+if [[ -z $* || $* == --list || $* =~ ^--only\ [a-z]+$ ]]; then export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}; fi
 RUNNER=target/test/bin/runner
 
 # For idle.sh. It needs root and Linux 5.15.
