@@ -26,12 +26,19 @@ jobs:
         go-version: "1.26"
         cache: false
     - uses: ./.github/actions/set-up
-    - uses: actions/cache@v4
+    - uses: actions/cache/restore@v4
+      id: released
       with:
         path: ~/.cache/kube-vip-released
-        key: released-for-gate-${{ hashFiles('tests/released.sh') }}
+        key: released-for-gate-${{ hashFiles('tests/released.sh', 'tests/gate.sh') }}
     - run: tests/released.sh last
     - run: make gate
+    # Also after a failure, or a gate that stays red builds both releases every week.
+    - uses: actions/cache/save@v4
+      if: ${{ !cancelled() && steps.released.outputs.cache-hit != 'true' }}
+      with:
+        path: ~/.cache/kube-vip-released
+        key: ${{ steps.released.outputs.cache-primary-key }}
     - uses: actions/upload-artifact@v4
       if: always()
       with:
