@@ -6,7 +6,7 @@ pub mod reservations;
 
 use crate::state::IpamState;
 use crate::state::cloud_needs::{Answer, requests_nothing};
-use crate::state::service_record::ServiceRecord;
+use crate::state::known_service::KnownService;
 use types::address::Vip;
 use types::kubernetes::{ServiceKey, ServiceType};
 
@@ -23,7 +23,7 @@ pub(crate) fn set_answer(ipam: &mut IpamState, key: &ServiceKey, answer: Answer)
     if is_met {
         cloud.open.remove(key);
     }
-    if ipam.records.contains_key(key) {
+    if ipam.services.contains_key(key) {
         ipam.to_reconcile.insert(key.clone());
     } else if is_met {
         cloud.needs.remove(key);
@@ -37,18 +37,18 @@ pub(crate) fn stays_in_use(ipam: &IpamState, vip: Vip) -> bool {
 }
 
 pub(crate) fn is_deleting(ipam: &IpamState, key: &ServiceKey) -> bool {
-    ipam.records.get(key).is_some_and(|record| record.service.deleting)
+    ipam.services.get(key).is_some_and(|known| known.service.deleting)
 }
 
 /// Returns the Services that may get an address from the cloud, or have one to give back. Those of other classes count,
 /// because another provider in this cluster may be reserving one for them.
 pub(crate) fn services_in_progress(ipam: &IpamState) -> impl Iterator<Item = &ServiceKey> {
-    let is_waiting = |record: &ServiceRecord| {
-        record.service.kind == ServiceType::LoadBalancer
-            && record.owned.is_empty()
-            && requests_nothing(&record.service)
+    let is_waiting = |known: &KnownService| {
+        known.service.kind == ServiceType::LoadBalancer
+            && known.owned.is_empty()
+            && requests_nothing(&known.service)
     };
     let waiting =
-        ipam.records.iter().filter(move |(_, record)| is_waiting(record)).map(|(key, _)| key);
+        ipam.services.iter().filter(move |(_, known)| is_waiting(known)).map(|(key, _)| key);
     waiting.chain(ipam.cloud.iter().flat_map(|cloud| &cloud.open))
 }

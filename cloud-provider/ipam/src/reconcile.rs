@@ -18,8 +18,8 @@ use crate::decide::user_request::unrequested_addresses;
 use crate::state::IpamState;
 use crate::state::allocation_record::missing_family;
 use crate::state::free_addresses::Reserver;
+use crate::state::known_service::requested_vips;
 use crate::state::plan::Plan;
-use crate::state::service_record::requested_vips;
 use crate::state::service_write::{Edit, ServiceWrite};
 use crate::state::sorted_vec_set::SortedVecSet;
 use std::collections::BTreeSet;
@@ -48,9 +48,9 @@ pub fn reconcile(ipam: &mut IpamState) -> &Plan {
     let mut postponed = BTreeSet::new();
     while let Some(key) = next_to_reconcile(ipam, &mut postponed) {
         reserve_occupied_address(ipam, &key);
-        let Some(record) = ipam.records.get(&key) else { continue };
-        let (decision, need) = decide_with_cloud(ipam, record, decide_for_service(ipam, record));
-        if let Some(warning) = unmet_request(ipam, record, &decision) {
+        let Some(known) = ipam.services.get(&key) else { continue };
+        let (decision, need) = decide_with_cloud(ipam, known, decide_for_service(ipam, known));
+        if let Some(warning) = unmet_request(ipam, known, &decision) {
             ipam.plan.unmet_requests.insert(key.clone(), warning);
         } else {
             ipam.plan.unmet_requests.remove(&key);
@@ -72,7 +72,7 @@ fn next_to_reconcile(
     postponed: &mut BTreeSet<ServiceKey>,
 ) -> Option<ServiceKey> {
     while let Some(key) = ipam.to_reconcile.pop_first() {
-        if !ipam.records.get(&key).is_some_and(|record| has_recorded_removal(&record.service)) {
+        if !ipam.services.get(&key).is_some_and(|known| has_recorded_removal(&known.service)) {
             return Some(key);
         }
         postponed.insert(key);
@@ -102,9 +102,9 @@ fn apply_decision(ipam: &mut IpamState, key: &ServiceKey, decision: ServiceDecis
             mark_owned(ipam, key, &addresses);
             if !addresses.is_empty() {
                 shortage =
-                    ipam.records.get(key).and_then(|record| match replacement_for(ipam, record) {
+                    ipam.services.get(key).and_then(|known| match replacement_for(ipam, known) {
                         Some(Err(refusal)) => refusal.shortage.map(|shortage| *shortage),
-                        _ => second_family_shortage(ipam, record),
+                        _ => second_family_shortage(ipam, known),
                     });
             }
             Vec::new()
@@ -119,8 +119,7 @@ fn apply_decision(ipam: &mut IpamState, key: &ServiceKey, decision: ServiceDecis
     let is_newly_refused = refusal.is_some() && ipam.plan.refusals.get(key) != refusal.as_ref();
     ipam.set_refusal(key, refusal);
     hold_decided(ipam, key, requested_vips(&decided).collect());
-    let has_earlier_write =
-        ipam.records.get(key).is_some_and(|record| !record.in_flight.is_empty());
+    let has_earlier_write = ipam.services.get(key).is_some_and(|known| !known.in_flight.is_empty());
     if has_earlier_write && !ipam.plan.writes.contains_key(key) {
         // An earlier write for this version may still succeed, so its addresses stay held. The fencing update
         // ends that.
@@ -132,7 +131,7 @@ fn apply_decision(ipam: &mut IpamState, key: &ServiceKey, decision: ServiceDecis
     }
     plan_marks(ipam, key);
     update_outside_pool_warning(ipam, key);
-    match ipam.records.get(key).and_then(|record| unsafe_external_ips(ipam, record)) {
+    match ipam.services.get(key).and_then(|known| unsafe_external_ips(ipam, known)) {
         Some(warning) => ipam.plan.unsafe_external_ips.insert(key.clone(), warning),
         None => ipam.plan.unsafe_external_ips.remove(key),
     };
@@ -143,8 +142,8 @@ fn apply_decision(ipam: &mut IpamState, key: &ServiceKey, decision: ServiceDecis
 /// Has the Services reconciled that have addresses, and for which new pools may change something.
 fn requeue_dependent_on_pools(ipam: &mut IpamState) {
     let mut dependent = Vec::new();
-    for (key, record) in &ipam.records {
-        let service = &record.service;
+    for (key, known) in &ipam.services {
+        let service = &known.service;
         // A planned write may be in flight. The Service is reconciled again after it.
         if !ipam.is_managed(service) || ipam.plan.writes.contains_key(key) {
             continue;
@@ -153,8 +152,8 @@ fn requeue_dependent_on_pools(ipam: &mut IpamState) {
         if ipam.plan.unmet_requests.contains_key(key)
             || !service.options.external_ips.is_empty()
             || missing_family(service, &addresses).is_some()
-            || occupied_address(ipam, record).is_some()
-            || unrequested_addresses(record).is_some_and(|current| current.awaits_check)
+            || occupied_address(ipam, known).is_some()
+            || unrequested_addresses(known).is_some_and(|current| current.awaits_check)
             || pool_mark_edit(ipam, service) != Edit::Keep
             || has_outdated_pool_record(ipam, service, &addresses)
         {
@@ -166,10 +165,10 @@ fn requeue_dependent_on_pools(ipam: &mut IpamState) {
 
 /// Takes note of those of `addresses` that the Service has not had before.
 fn mark_new(ipam: &mut IpamState, key: &ServiceKey, addresses: &[AddressRequest]) {
-    let Some(record) = ipam.records.get_mut(key) else { return };
+    let Some(known) = ipam.services.get_mut(key) else { return };
     for vip in requested_vips(addresses) {
-        if !record.held.contains(&vip) {
-            record.never_reported.insert(vip);
+        if !known.held.contains(&vip) {
+            known.never_reported.insert(vip);
         }
     }
 }
@@ -178,11 +177,11 @@ fn mark_new(ipam: &mut IpamState, key: &ServiceKey, addresses: &[AddressRequest]
 /// until it has released it: it may become a load balancer again.
 fn mark_owned(ipam: &mut IpamState, key: &ServiceKey, addresses: &[AddressRequest]) {
     // The write that records an open check may lose against one of the nodes.
-    let is_open = ipam.records.get(key).is_some_and(|record| has_open_check(ipam, record));
-    if let Some(record) = ipam.records.get_mut(key).filter(|_| !addresses.is_empty()) {
+    let is_open = ipam.services.get(key).is_some_and(|known| has_open_check(ipam, known));
+    if let Some(known) = ipam.services.get_mut(key).filter(|_| !addresses.is_empty()) {
         let gained =
-            Vec::from_iter(requested_vips(addresses).filter(|vip| !record.owned.contains(vip)));
-        record.mark_owned(requested_vips(addresses), is_open);
+            Vec::from_iter(requested_vips(addresses).filter(|vip| !known.owned.contains(vip)));
+        known.mark_owned(requested_vips(addresses), is_open);
         for vip in gained {
             ipam.requeue_external(vip, Some(key));
         }
@@ -192,13 +191,13 @@ fn mark_owned(ipam: &mut IpamState, key: &ServiceKey, addresses: &[AddressReques
 /// Makes the Service hold the `decided` addresses, those decided before for the same version, and those in its
 /// fields.
 fn hold_decided(ipam: &mut IpamState, key: &ServiceKey, decided: BTreeSet<Vip>) {
-    if let Some(record) = ipam.records.get_mut(key) {
-        decided.into_iter().for_each(|vip| record.in_flight.insert(vip));
+    if let Some(known) = ipam.services.get_mut(key) {
+        decided.into_iter().for_each(|vip| known.in_flight.insert(vip));
     }
-    let Some(record) = ipam.records.get(key) else { return };
-    let mut wanted = ipam.claimed_vips(&record.service);
-    wanted.retain(|vip| may_hold(ipam, record, *vip));
-    wanted.extend(&record.in_flight);
+    let Some(known) = ipam.services.get(key) else { return };
+    let mut wanted = ipam.claimed_vips(&known.service);
+    wanted.retain(|vip| may_hold(ipam, known, *vip));
+    wanted.extend(&known.in_flight);
     ipam.set_held(key, wanted);
 }
 
@@ -207,10 +206,10 @@ fn hold_decided(ipam: &mut IpamState, key: &ServiceKey, decided: BTreeSet<Vip>) 
 fn release_forbidden_addresses(ipam: &mut IpamState) {
     let mut released = Vec::new();
     for key in &ipam.to_reconcile {
-        let Some(record) = ipam.records.get(key) else { continue };
-        let is_allowed = |vip: &Vip| record.in_flight.contains(vip) || may_hold(ipam, record, *vip);
-        if !record.held.iter().all(is_allowed) {
-            released.push((key.clone(), record.held.iter().copied().filter(is_allowed).collect()));
+        let Some(known) = ipam.services.get(key) else { continue };
+        let is_allowed = |vip: &Vip| known.in_flight.contains(vip) || may_hold(ipam, known, *vip);
+        if !known.held.iter().all(is_allowed) {
+            released.push((key.clone(), known.held.iter().copied().filter(is_allowed).collect()));
         }
     }
     for (key, allowed) in released {
@@ -220,7 +219,7 @@ fn release_forbidden_addresses(ipam: &mut IpamState) {
 
 /// Keeps the address that the Service `key` has to give up from being chosen again.
 fn reserve_occupied_address(ipam: &mut IpamState, key: &ServiceKey) {
-    let Some((vip, _)) = ipam.records.get(key).and_then(|record| occupied_address(ipam, record))
+    let Some((vip, _)) = ipam.services.get(key).and_then(|known| occupied_address(ipam, known))
     else {
         return;
     };
@@ -234,9 +233,9 @@ fn reserve_occupied_address(ipam: &mut IpamState, key: &ServiceKey) {
 fn update_outside_pool_warnings(ipam: &mut IpamState, before: &[Pools]) {
     let Some(pools) = &ipam.pools else { return };
     let mut affected = Vec::new();
-    for (key, record) in &ipam.records {
-        let outside = outside_pool_addresses(ipam, record, pools, before);
-        if !(outside.is_empty() && record.outside_pool.is_empty()) {
+    for (key, known) in &ipam.services {
+        let outside = outside_pool_addresses(ipam, known, pools, before);
+        if !(outside.is_empty() && known.outside_pool.is_empty()) {
             affected.push((key.clone(), outside));
         }
     }
@@ -247,15 +246,15 @@ fn update_outside_pool_warnings(ipam: &mut IpamState, before: &[Pools]) {
 
 /// Updates the warning of a Service that was just reconciled.
 fn update_outside_pool_warning(ipam: &mut IpamState, key: &ServiceKey) {
-    let (Some(record), Some(pools)) = (ipam.records.get(key), &ipam.pools) else { return };
-    let outside = outside_pool_addresses(ipam, record, pools, &[]);
+    let (Some(known), Some(pools)) = (ipam.services.get(key), &ipam.pools) else { return };
+    let outside = outside_pool_addresses(ipam, known, pools, &[]);
     set_outside_pool(ipam, key, outside);
 }
 
 fn set_outside_pool(ipam: &mut IpamState, key: &ServiceKey, outside: SortedVecSet<Vip>) {
-    let (Some(record), Some(pools)) = (ipam.records.get_mut(key), &ipam.pools) else { return };
-    record.outside_pool = outside;
-    let message = outside_pool_message(record, pools, &ipam.known_pools);
+    let (Some(known), Some(pools)) = (ipam.services.get_mut(key), &ipam.pools) else { return };
+    known.outside_pool = outside;
+    let message = outside_pool_message(known, pools, &ipam.known_pools);
     if ipam.plan.outside_pool.get(key) == message.as_ref() {
         return;
     }
@@ -269,13 +268,13 @@ fn set_outside_pool(ipam: &mut IpamState, key: &ServiceKey, outside: SortedVecSe
 /// Adds the annotations that nodes read to the planned write of a Service that was just reconciled.
 /// A new address and its mark are one write, so that no node sees the address alone.
 fn plan_marks(ipam: &mut IpamState, key: &ServiceKey) {
-    let Some(record) = ipam.records.get(key) else { return };
-    let refused = refused_addresses_edit(ipam, record);
-    let pool_mark = pool_mark_edit(ipam, &record.service);
+    let Some(known) = ipam.services.get(key) else { return };
+    let refused = refused_addresses_edit(ipam, known);
+    let pool_mark = pool_mark_edit(ipam, &known.service);
     if refused == Edit::Keep && pool_mark == Edit::Keep {
         return;
     }
-    let unchanged = || Box::new(ServiceWrite::unchanged(&record.service));
+    let unchanged = || Box::new(ServiceWrite::unchanged(&known.service));
     let write = ipam.plan.writes.entry(key.clone()).or_insert_with(unchanged);
     // A fencing update changes nothing else. The Service is reconciled again after it.
     if !matches!(write.fence, Edit::Set(_)) {

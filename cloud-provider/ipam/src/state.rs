@@ -6,6 +6,7 @@ pub mod event;
 pub mod fencing;
 pub mod free_addresses;
 pub(crate) mod holders;
+pub(crate) mod known_service;
 pub(crate) mod missing_config_map;
 pub mod node_state;
 pub mod plan;
@@ -13,7 +14,6 @@ pub(crate) mod pool_choice;
 pub(crate) mod port_ranges;
 pub mod refusal;
 pub(crate) mod request;
-pub(crate) mod service_record;
 pub mod service_write;
 pub(crate) mod sharing_keys;
 pub(crate) mod sorted_vec_set;
@@ -22,13 +22,13 @@ pub(crate) mod wait_queues;
 use crate::state::cloud_needs::{CloudNeeds, requests_nothing};
 use crate::state::event::Event;
 use crate::state::free_addresses::{AddressUsage, PoolState, Reserver};
+use crate::state::known_service::KnownService;
 use crate::state::missing_config_map::ConfigMapHints;
 use crate::state::node_state::{NodeInfo, NodePorts, NodeView, ReadyPods};
 use crate::state::plan::Plan;
 use crate::state::pool_choice::AutomaticPools;
 use crate::state::port_ranges::PortRanges;
 use crate::state::refusal::Refusal;
-use crate::state::service_record::ServiceRecord;
 use crate::state::sharing_keys::SharingKeys;
 use crate::state::sorted_vec_set::SortedVecSet;
 use crate::state::wait_queues::WaitQueues;
@@ -46,7 +46,7 @@ use types::reason::Reason;
 /// that can use an address it released, and after a change of the pools those without an address.
 #[derive(Debug, Clone, Default)]
 pub struct IpamState {
-    pub(crate) records: BTreeMap<ServiceKey, Box<ServiceRecord>>,
+    pub(crate) services: BTreeMap<ServiceKey, Box<KnownService>>,
     pub(crate) in_use: AddressUsage,
     /// The addresses of nodes and the control plane, by owner.
     pub(crate) reserved: BTreeMap<Reserver, BTreeSet<Vip>>,
@@ -237,13 +237,13 @@ impl IpamState {
 
     /// Returns all known Services.
     pub fn services(&self) -> impl Iterator<Item = &ServiceKey> {
-        self.records.keys()
+        self.services.keys()
     }
 
     /// Returns the UID of a known Service.
     #[must_use]
     pub fn uid(&self, key: &ServiceKey) -> Option<&str> {
-        self.records.get(key).map(|record| record.service.uid.as_str())
+        self.services.get(key).map(|known| known.service.uid.as_str())
     }
 
     /// Returns whether this provider manages the Service: it is of type LoadBalancer, has the configured class, and is not
@@ -258,7 +258,7 @@ impl IpamState {
         if std::mem::replace(&mut self.services_synced, true) {
             return;
         }
-        for key in Vec::from_iter(self.records.keys().cloned()) {
+        for key in Vec::from_iter(self.services.keys().cloned()) {
             self.mark_lost_ports(&key);
         }
         if self.may_have_late_writes {
@@ -267,7 +267,7 @@ impl IpamState {
     }
 
     fn apply_service(&mut self, service: Service) {
-        let known = self.records.get(&service.key);
+        let known = self.services.get(&service.key);
         if known.is_some_and(|known| known.service.uid != service.uid) {
             self.remove_service(&service.key);
         } else if known.is_some_and(|known| known.service.version == service.version) {
@@ -284,12 +284,12 @@ impl IpamState {
         self.hold_recorded_ports(&service);
         self.index_external_ips(&key, &service.options.external_ips);
         let has_new_ports =
-            self.records.get(&key).is_some_and(|known| known.service.ports != service.ports);
-        self.upsert_service_record(service);
+            self.services.get(&key).is_some_and(|known| known.service.ports != service.ports);
+        self.upsert_known_service(service);
         // Planned addresses stay held until the Service is reconciled again: the watch may lag behind a successful
         // write.
         let held_before =
-            self.records.get(&key).map_or_else(SortedVecSet::default, |record| record.held.clone());
+            self.services.get(&key).map_or_else(SortedVecSet::default, |known| known.held.clone());
         for vip in &held_before {
             self.requeue_conflicting(*vip);
             self.requeue_partners(*vip);
@@ -309,15 +309,15 @@ impl IpamState {
     }
 
     /// Stores a new version of a Service.
-    fn upsert_service_record(&mut self, service: Service) {
+    fn upsert_known_service(&mut self, service: Service) {
         let is_managed = self.is_managed(&service);
         let key = service.key.clone();
-        let before = self.records.get(&key).map(|record| &record.service);
+        let before = self.services.get(&key).map(|known| &known.service);
         self.known_pools.update_service(before, Some(&service));
-        let Some(known) = self.records.get(&key) else {
-            self.records.insert(
+        let Some(known) = self.services.get(&key) else {
+            self.services.insert(
                 key,
-                Box::new(ServiceRecord::new(service, is_managed, self.services_synced)),
+                Box::new(KnownService::new(service, is_managed, self.services_synced)),
             );
             return;
         };
@@ -340,8 +340,8 @@ impl IpamState {
             let held = known.held.clone();
             held.iter().for_each(|vip| self.remove_ports(&key, *vip));
         }
-        if let Some(record) = self.records.get_mut(&key) {
-            record.update(service, is_managed);
+        if let Some(known) = self.services.get_mut(&key) {
+            known.update(service, is_managed);
         }
         if !same_sharing {
             self.add_ports(&key);
@@ -363,9 +363,9 @@ impl IpamState {
         let next = self.waiting.set_shortage(key, None);
         self.to_reconcile.extend(next);
         self.set_held(key, BTreeSet::new());
-        self.known_pools.update_service(self.records.get(key).map(|record| &record.service), None);
-        if let (Some(record), Some(cloud)) = (self.records.remove(key), &mut self.cloud) {
-            cloud.remove_service(key, record.was_managed);
+        self.known_pools.update_service(self.services.get(key).map(|known| &known.service), None);
+        if let (Some(known), Some(cloud)) = (self.services.remove(key), &mut self.cloud) {
+            cloud.remove_service(key, known.was_managed);
         }
         self.set_node_pool(key, None);
     }
@@ -374,7 +374,7 @@ impl IpamState {
     pub(crate) fn set_tenant_pools_exist(&mut self, exists: bool) {
         if self.isolation != Isolation::Off {
             self.isolation = if exists { Isolation::WithPools } else { Isolation::WithoutPools };
-            self.to_reconcile.extend(self.records.keys().cloned());
+            self.to_reconcile.extend(self.services.keys().cloned());
         }
     }
 
@@ -406,9 +406,9 @@ impl IpamState {
     /// Returns the Services whose status depends on where their pods are.
     #[must_use]
     pub fn services_that_follow_pods(&self) -> BTreeSet<ServiceKey> {
-        let members = self.node_ports.members.keys().filter_map(|key| self.records.get(key));
+        let members = self.node_ports.members.keys().filter_map(|key| self.services.get(key));
         let local = members.filter(|it| it.service.traffic_policy == TrafficPolicy::Local);
-        local.map(|record| record.service.key.clone()).collect()
+        local.map(|known| known.service.key.clone()).collect()
     }
 
     /// Sets or removes the refusal of a Service, and updates the number of refusals by reason.
@@ -432,7 +432,7 @@ impl IpamState {
         }
         self.in_use.set_pools(&pools);
         self.automatic_pools = AutomaticPools::new(&pools);
-        let services = self.records.values().map(|record| &record.service);
+        let services = self.services.values().map(|known| &known.service);
         self.known_pools.update(Some(Arc::new(pools.clone())), services);
         let before = self.pools.replace(pools);
         self.update_port_tracking();

@@ -3,9 +3,9 @@
 use crate::decide::control_plane_address::is_given_by_nodes;
 use crate::decide::tenants::tenant_refusal;
 use crate::state::IpamState;
+use crate::state::known_service::KnownService;
 use crate::state::pool_choice::{invalid_pool_refusal, possible_fault};
 use crate::state::refusal::Refusal;
-use crate::state::service_record::ServiceRecord;
 use types::address::{AddressRequest, Vip};
 use types::kubernetes::Service;
 use types::pools::{ParsePoolsError, Pools};
@@ -14,10 +14,10 @@ use types::reason::Reason;
 /// Returns the refusal if the Service may not request `vip`, even if that is free.
 pub(crate) fn admission_refusal(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     vip: Vip,
 ) -> Option<Refusal> {
-    let service = &record.service;
+    let service = &known.service;
     if is_given_by_nodes(service, vip) {
         return None;
     }
@@ -26,7 +26,7 @@ pub(crate) fn admission_refusal(
     }
     let pool = ipam.pools.as_ref()?.named_covering(vip)?;
     // An edit of the ConfigMap or of labels takes no address away, and pools do not bind other load balancers.
-    if was_assigned(record, vip) || !ipam.is_managed(service) {
+    if was_assigned(known, vip) || !ipam.is_managed(service) {
         return None;
     }
     match pool {
@@ -43,9 +43,9 @@ pub(crate) fn admission_refusal(
 }
 
 /// Returns whether a provider has given `vip` to the Service, and has not only planned to.
-fn was_assigned(record: &ServiceRecord, vip: Vip) -> bool {
-    let service = &record.service;
-    if !record.owned.contains(&vip) || service.was_refused(vip) {
+fn was_assigned(known: &KnownService, vip: Vip) -> bool {
+    let service = &known.service;
+    if !known.owned.contains(&vip) || service.was_refused(vip) {
         return false;
     }
     let written = service.requested_addresses().unwrap_or_default();
@@ -69,7 +69,7 @@ pub(crate) fn fault_that_may_hide<'a>(
 }
 
 /// A Service must not block the addresses of a pool that is not for it.
-pub(crate) fn may_hold(ipam: &IpamState, record: &ServiceRecord, vip: Vip) -> bool {
-    let reason = admission_refusal(ipam, record, vip).map(|refusal| refusal.reason);
-    record.service.has_in_status(vip) || reason != Some(Reason::NotAllowed)
+pub(crate) fn may_hold(ipam: &IpamState, known: &KnownService, vip: Vip) -> bool {
+    let reason = admission_refusal(ipam, known, vip).map(|refusal| refusal.reason);
+    known.service.has_in_status(vip) || reason != Some(Reason::NotAllowed)
 }

@@ -6,9 +6,9 @@ use crate::decide::conflict::{conflict_refusal_for, has_rival};
 use crate::decide::control_plane_address::is_given_by_nodes;
 use crate::decide::tenants::tenant_refusal;
 use crate::state::IpamState;
+use crate::state::known_service::{KnownService, is_only_external};
 use crate::state::pool_choice::{candidate_pools, invalid_pool_refusal, pool_of};
 use crate::state::refusal::Refusal;
-use crate::state::service_record::{ServiceRecord, is_only_external};
 use types::address::{AddressRequest, Vip};
 use types::kubernetes::Service;
 use types::pools::{Pool, Pools};
@@ -17,15 +17,15 @@ use types::pools::{Pool, Pools};
 /// for new addresses do not apply: they may be shared, or end in .0 or .255.
 pub(crate) fn adopted_addresses(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     pools: &Pools,
 ) -> Result<Vec<AddressRequest>, Refusal> {
-    let service = &record.service;
+    let service = &known.service;
     let mut adopted: Vec<AddressRequest> = Vec::new();
     let mut vips = Vec::new();
     // The status of a replaced Service is empty without endpoints, and lags behind a move.
-    if record.request_before_replacement.is_some() {
-        vips.extend(record.owned.iter().copied());
+    if known.request_before_replacement.is_some() {
+        vips.extend(known.owned.iter().copied());
         vips.retain(|vip| !is_needed_by_others(ipam, *vip, service));
     }
     vips.extend(service.ingress.iter().filter_map(|entry| Vip::new(entry.ip).ok()));
@@ -34,7 +34,7 @@ pub(crate) fn adopted_addresses(
             continue;
         }
         if let Some(pool) = pool_of(pools, service, vip) {
-            if may_adopt(ipam, record, pools, pool, vip) {
+            if may_adopt(ipam, known, pools, pool, vip) {
                 adopted.push(AddressRequest::Vip(vip));
             }
         } else if let Some(error) = fault_that_may_hide(pools, service, vip) {
@@ -48,20 +48,14 @@ pub(crate) fn adopted_addresses(
 fn is_needed_by_others(ipam: &IpamState, vip: Vip, service: &Service) -> bool {
     let others = ipam.in_use.holders(vip).filter(|key| **key != service.key);
     ipam.in_use.reserver(vip).is_some()
-        || others.filter_map(|key| ipam.records.get(key)).any(|it| !is_only_external(it, vip))
+        || others.filter_map(|key| ipam.services.get(key)).any(|it| !is_only_external(it, vip))
 }
 
-fn may_adopt(
-    ipam: &IpamState,
-    record: &ServiceRecord,
-    pools: &Pools,
-    pool: &Pool,
-    vip: Vip,
-) -> bool {
-    let service = &record.service;
+fn may_adopt(ipam: &IpamState, known: &KnownService, pools: &Pools, pool: &Pool, vip: Vip) -> bool {
+    let service = &known.service;
     // Users remove the addresses that we wrote, or request another pool, to get an address of the right pool.
-    let is_replaced = record.request_before_replacement.is_some();
-    if service.is_managed || (record.has_edited_request() && !is_replaced) {
+    let is_replaced = known.request_before_replacement.is_some();
+    if service.is_managed || (known.has_edited_request() && !is_replaced) {
         let candidates =
             candidate_pools(pools, &ipam.automatic_pools, service, None).unwrap_or_default();
         if candidates.iter().all(|candidate| candidate.key != pool.key) {
@@ -78,5 +72,5 @@ fn may_adopt(
     wanted_families(service, pool).contains(&vip.family())
         && pool.rules.admits_namespace(&service.key.namespace)
         && tenant_refusal(ipam, service, vip).is_none()
-        && conflict_refusal_for(ipam, record, &[vip], None).is_none()
+        && conflict_refusal_for(ipam, known, &[vip], None).is_none()
 }

@@ -4,13 +4,13 @@ use crate::decide::node_pools::{check_node_ports, has_inherited_node};
 use crate::decide::tenants::{are_isolated, tenant_refusal};
 use crate::state::IpamState;
 use crate::state::free_addresses::{PoolState, Reserver};
+use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::pool_choice::{
     candidate_pools, invalid_pool_refusal, list_names, possible_fault, usable_names,
 };
 use crate::state::port_ranges::PortRanges;
 use crate::state::refusal::{Refusal, RefusalWithShortage};
 use crate::state::request::pool_request;
-use crate::state::service_record::{ServiceRecord, requested_vips};
 use crate::state::sharing_keys::{local_pods, sharing_key};
 use crate::state::sorted_vec_set::SortedVecSet;
 use crate::state::wait_queues::Shortage;
@@ -117,11 +117,11 @@ impl PoolGroup {
 /// Returns `fixed` and an address for each wanted family that is missing there. The new addresses are from one pool.
 pub(crate) fn allocate(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     pools: &Pools,
     fixed: &[AddressRequest],
 ) -> Result<Allocation, RefusalWithShortage> {
-    let service = &record.service;
+    let service = &known.service;
     let mut candidates =
         candidate_pools(pools, &ipam.automatic_pools, service, requested_vips(fixed).next())?;
     // An address from DHCP is in no pool. Nodes would not announce it together with an address from a pool
@@ -130,29 +130,29 @@ pub(crate) fn allocate(
         candidates.retain(|pool| pool.announcement.is_none());
     }
     candidates.retain(|pool| pool.node_pool.is_none());
-    allocate_from(ipam, record, pools, fixed, candidates)
+    allocate_from(ipam, known, pools, fixed, candidates)
 }
 
 /// Like [`allocate`] for a Service that gets all its addresses anew, which may be those of nodes.
 pub(crate) fn allocate_from_any_pool(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     pools: &Pools,
 ) -> Result<Allocation, RefusalWithShortage> {
-    let candidates = candidate_pools(pools, &ipam.automatic_pools, &record.service, None)?;
-    allocate_from(ipam, record, pools, &[], candidates)
+    let candidates = candidate_pools(pools, &ipam.automatic_pools, &known.service, None)?;
+    allocate_from(ipam, known, pools, &[], candidates)
 }
 
 fn allocate_from(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     pools: &Pools,
     fixed: &[AddressRequest],
     candidates: Vec<&Pool>,
 ) -> Result<Allocation, RefusalWithShortage> {
-    let service = &record.service;
-    let joinable = joinable_addresses(ipam, record);
-    let requester = Requester { service, held: &record.held, joinable: &joinable };
+    let service = &known.service;
+    let joinable = joinable_addresses(ipam, known);
+    let requester = Requester { service, held: &known.held, joinable: &joinable };
     let mut groups: BTreeMap<PoolGroup, Vec<&Pool>> = BTreeMap::new();
     for pool in candidates {
         let group = if has_inherited_node(ipam, service, pool) {
@@ -165,7 +165,7 @@ fn allocate_from(
     // A copy takes from the far end of the pool. The near end has the addresses of the Services that
     // are restored after it, and each of them would take that of the next. One that its user is moving
     // to another address is not being restored.
-    let is_restored = record.is_unchecked_copy()
+    let is_restored = known.is_unchecked_copy()
         && requested_vips(fixed).all(|vip| service.has_in_allocation_record(vip));
     let order = match (is_restored, pools.options.order) {
         (false, order) => order,
@@ -493,20 +493,20 @@ fn join_families(families: &[Family], between: &str) -> String {
 // Sharing of one address by several Services, if the ConfigMap or a sharing key allows it and their ports do not collide.
 
 /// Returns the addresses of other Services with the same sharing key that the Service can have, too.
-fn joinable_addresses(ipam: &IpamState, record: &ServiceRecord) -> Vec<Vip> {
-    let service = &record.service;
+fn joinable_addresses(ipam: &IpamState, known: &KnownService) -> Vec<Vip> {
+    let service = &known.service;
     let Some(group) = ipam.sharing_group(service) else { return Vec::new() };
     let mut addresses = ipam.sharing_keys.addresses(&group);
     addresses.retain(|vip| can_join_by_key(ipam, service, *vip));
     // Those that it holds come first, so that a repeated decision has the same result.
-    addresses.sort_by_key(|vip| !record.held.contains(vip));
+    addresses.sort_by_key(|vip| !known.held.contains(vip));
     addresses
 }
 
 fn can_join_by_key(ipam: &IpamState, service: &Service, vip: Vip) -> bool {
     let has_family = service.families.is_empty() || service.families.contains(&vip.family());
     let holders = ipam.in_use.holders(vip).filter(|holder| **holder != service.key);
-    let mut others = holders.filter_map(|holder| ipam.records.get(holder)).peekable();
+    let mut others = holders.filter_map(|holder| ipam.services.get(holder)).peekable();
     has_family
         && others.peek().is_some()
         && others.all(|other| can_share_by_key(ipam, service, &other.service, vip.family()))
@@ -589,8 +589,8 @@ fn find_shareable_in_range(
 fn can_join_holders(ipam: &IpamState, requester: Requester<'_>, pool: &Pool, vip: Vip) -> bool {
     let service = requester.service;
     let can_join = |holder: &ServiceKey| {
-        let Some(record) = ipam.records.get(holder) else { return false };
-        let other = &record.service;
+        let Some(known) = ipam.services.get(holder) else { return false };
+        let other = &known.service;
         let pool_allows = !pool.is_private() || other.key.namespace == service.key.namespace;
         let ports_differ = other.ports.iter().all(|port| !service.ports.contains(port));
         let may_share = pool_allows && !are_isolated(ipam, service, other);

@@ -15,8 +15,8 @@ use crate::decide::service::interface_annotation_edit;
 use crate::state::IpamState;
 use crate::state::allocation_record::AllocationRecord;
 use crate::state::cloud_needs::{Answer, CloudNeeds, Need, Release, requests_nothing};
+use crate::state::known_service::KnownService;
 use crate::state::refusal::Refusal;
-use crate::state::service_record::ServiceRecord;
 use crate::state::service_write::{Edit, ServiceWrite, has_finalizer};
 use types::address::{AddressRequest, Family};
 use types::kubernetes::{FamilyPolicy, Service};
@@ -25,22 +25,22 @@ use types::reason::Reason;
 /// Changes the `decision` for a Service as far as it depends on the cloud, and returns it with the need of the Service.
 pub(crate) fn decide_with_cloud(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     decision: ServiceDecision,
 ) -> (ServiceDecision, Option<Need>) {
     let Some(cloud) = &ipam.cloud else { return (decision, None) };
-    let service = &record.service;
+    let service = &known.service;
     let is_served = ipam.is_managed(service) && !service.deleting;
     match decision {
         ServiceDecision::Refused(refused)
             if refused.refusal.reason == Reason::NoPool && requests_nothing(service) =>
         {
-            decide_reservation(ipam, cloud, record)
+            decide_reservation(ipam, cloud, known)
         }
         decision if is_served || service.options.is_cloud_control_plane => (decision, None),
-        ServiceDecision::Write(write, _) => decide_release(ipam, cloud, record, write),
-        ServiceDecision::UpToDate(_) if record.was_managed => {
-            decide_release(ipam, cloud, record, ServiceWrite::unchanged(service))
+        ServiceDecision::Write(write, _) => decide_release(ipam, cloud, known, write),
+        ServiceDecision::UpToDate(_) if known.was_managed => {
+            decide_release(ipam, cloud, known, ServiceWrite::unchanged(service))
         }
         decision => (decision, None),
     }
@@ -49,9 +49,9 @@ pub(crate) fn decide_with_cloud(
 fn decide_reservation(
     ipam: &IpamState,
     cloud: &CloudNeeds,
-    record: &ServiceRecord,
+    known: &KnownService,
 ) -> (ServiceDecision, Option<Need>) {
-    let service = &record.service;
+    let service = &known.service;
     let refused = |refusal: Refusal| ServiceDecision::Refused(refusal.into());
     if let Some(refusal) = refusal_if_ipv6_needed(service) {
         return (refused(refusal), None);
@@ -62,7 +62,7 @@ fn decide_reservation(
     }
     let need = Need::Address(service.options.location.as_deref().cloned());
     let decision = match cloud.answer(&service.key, &need) {
-        Some(Answer::Reserved(vip)) => match conflict_refusal_for(ipam, record, &[*vip], None) {
+        Some(Answer::Reserved(vip)) => match conflict_refusal_for(ipam, known, &[*vip], None) {
             Some(conflict) => refused(conflict),
             None => {
                 write.annotation = Edit::Set(vip.to_string());
@@ -86,14 +86,14 @@ fn decide_reservation(
 fn decide_release(
     ipam: &IpamState,
     cloud: &CloudNeeds,
-    record: &ServiceRecord,
+    known: &KnownService,
     mut write: ServiceWrite,
 ) -> (ServiceDecision, Option<Need>) {
     let need = Need::Release(Release {
         is_named: write.annotation == Edit::Remove,
-        has_pool_address: has_pool_address(ipam, record),
+        has_pool_address: has_pool_address(ipam, known),
     });
-    let answer = cloud.answer(&record.service.key, &need);
+    let answer = cloud.answer(&known.service.key, &need);
     let is_held_back = answer != Some(&Answer::Released) && write.finalizers.take().is_some();
     if is_held_back {
         write.label = Edit::Keep;
@@ -109,11 +109,10 @@ fn decide_release(
     (decision, Some(need))
 }
 
-fn has_pool_address(ipam: &IpamState, record: &ServiceRecord) -> bool {
+fn has_pool_address(ipam: &IpamState, known: &KnownService) -> bool {
     let Some(pools) = &ipam.pools else { return false };
-    let own =
-        pools.for_namespace(&record.service.key.namespace).and_then(|pool| pool.as_ref().ok());
-    record.held.iter().any(|vip| {
+    let own = pools.for_namespace(&known.service.key.namespace).and_then(|pool| pool.as_ref().ok());
+    known.held.iter().any(|vip| {
         pools.named_covering(*vip).is_some() || own.is_some_and(|pool| pool.covers(*vip))
     })
 }

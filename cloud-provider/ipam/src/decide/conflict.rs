@@ -5,11 +5,11 @@ use crate::decide::control_plane_address::is_given_by_nodes;
 use crate::decide::tenants::are_isolated;
 use crate::state::IpamState;
 use crate::state::free_addresses::Reserver;
-use crate::state::refusal::Refusal;
-use crate::state::service_record::{
-    PortOverlap, ServiceRecord, annotated_vips, is_only_external, ports_missing_in_status,
+use crate::state::known_service::{
+    KnownService, PortOverlap, annotated_vips, is_only_external, ports_missing_in_status,
     visible_vips,
 };
+use crate::state::refusal::Refusal;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use types::address::Vip;
@@ -37,7 +37,7 @@ enum ClaimStrength {
 /// the address is reserved. The Service `leaving` does not count.
 pub(crate) fn conflict_refusal_for(
     ipam: &IpamState,
-    requester: &ServiceRecord,
+    requester: &KnownService,
     addresses: &[Vip],
     leaving: Option<&ServiceKey>,
 ) -> Option<Refusal> {
@@ -53,7 +53,7 @@ pub(crate) fn conflict_refusal_for(
             .in_use
             .holders(*vip)
             .filter(|key| **key != requester.service.key && Some(*key) != leaving);
-        let mut rivals = others.filter_map(|key| ipam.records.get(key));
+        let mut rivals = others.filter_map(|key| ipam.services.get(key));
         rivals.find_map(|rival| {
             let is_isolated = are_isolated(ipam, &requester.service, &rival.service);
             let mut overlap =
@@ -68,7 +68,7 @@ pub(crate) fn conflict_refusal_for(
 /// Returns whether another Service holds `vip` on a port of `service`, by more than `spec.externalIPs`.
 pub(crate) fn has_rival(ipam: &IpamState, service: &Service, vip: Vip) -> bool {
     let others = ipam.in_use.holders(vip).filter(|key| **key != service.key);
-    others.filter_map(|key| ipam.records.get(key)).any(|other| {
+    others.filter_map(|key| ipam.services.get(key)).any(|other| {
         let is_isolated = are_isolated(ipam, service, &other.service);
         !port_overlaps(service, &other.service, is_isolated).is_empty()
             && !is_only_external(other, vip)
@@ -77,8 +77,8 @@ pub(crate) fn has_rival(ipam: &IpamState, service: &Service, vip: Vip) -> bool {
 
 fn yields_to(
     ipam: &IpamState,
-    requester: &ServiceRecord,
-    rival: &ServiceRecord,
+    requester: &KnownService,
+    rival: &KnownService,
     vip: Vip,
     overlap: PortOverlap,
 ) -> bool {
@@ -96,15 +96,15 @@ fn yields_to(
 /// that is announced on it, then one with the address in its record, then the lower key.
 fn tie_breaker<'a>(
     ipam: &IpamState,
-    record: &'a ServiceRecord,
+    known: &'a KnownService,
     vip: Vip,
 ) -> (bool, bool, bool, bool, Reverse<&'a ServiceKey>) {
-    let service = &record.service;
+    let service = &known.service;
     let named = annotated_vips(service).contains(&vip);
     // A Service that waits for a move was refused the new address, not this one.
-    let is_moving = named && record.has_edited_request();
+    let is_moving = named && known.has_edited_request();
     let is_refused = ipam.plan.refusals.contains_key(&service.key) && !is_moving;
-    let is_accepted = !is_refused && admission_refusal(ipam, record, vip).is_none();
+    let is_accepted = !is_refused && admission_refusal(ipam, known, vip).is_none();
     (
         is_accepted,
         named,
@@ -117,19 +117,19 @@ fn tie_breaker<'a>(
 /// Returns the strength of the claim. `None`: the Service has the address in a field that causes no traffic to it.
 fn claim_strength(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     vip: Vip,
     overlap: PortOverlap,
 ) -> Option<ClaimStrength> {
-    let service = &record.service;
+    let service = &known.service;
     if !ipam.is_managed(service) || service.deleting {
         return Some(ClaimStrength::NotManaged);
     }
     let refused = ipam.plan.refusals.contains_key(&service.key);
     // A refused Service that shows the address in no field has lost it, and a new leader would not know of it.
     let has_lost_it =
-        refused && !record.in_flight.contains(&vip) && !visible_vips(service).contains(&vip);
-    if record.owns(vip, overlap) && !has_lost_it {
+        refused && !known.in_flight.contains(&vip) && !visible_vips(service).contains(&vip);
+    if known.owns(vip, overlap) && !has_lost_it {
         return Some(ClaimStrength::Owned);
     }
     let is_new_port = match overlap {
@@ -163,17 +163,17 @@ pub(crate) fn port_overlaps(one: &Service, other: &Service, is_isolated: bool) -
 ///
 /// The announcers decide that: they remove a real address of a node from the status, which tenants
 /// cannot write. The Service is refused from then on.
-fn is_only_listed_by(reserver: &Reserver, record: &ServiceRecord, vip: Vip) -> bool {
-    let service = &record.service;
+fn is_only_listed_by(reserver: &Reserver, known: &KnownService, vip: Vip) -> bool {
+    let service = &known.service;
     if !service.has_in_status(vip) {
         return false;
     }
     let mut nodes = service.used_by_nodes().iter().filter(|(_, used)| *used == vip);
     match reserver {
         // Another load balancer, such as that of k3s, writes real addresses of nodes into the status.
-        Reserver::Node(name) => record.owned.contains(&vip) || nodes.any(|(node, _)| node == name),
+        Reserver::Node(name) => known.owned.contains(&vip) || nodes.any(|(node, _)| node == name),
         // An API server may advertise whichever address its kubelet has chosen.
-        Reserver::ApiServers(_) => record.owned.contains(&vip) || nodes.next().is_some(),
+        Reserver::ApiServers(_) => known.owned.contains(&vip) || nodes.next().is_some(),
         Reserver::ControlPlaneEndpoint | Reserver::ControlPlaneVip | Reserver::OtherHost => false,
     }
 }

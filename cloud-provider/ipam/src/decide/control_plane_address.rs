@@ -3,7 +3,7 @@
 
 use crate::state::IpamState;
 use crate::state::free_addresses::Reserver;
-use crate::state::service_record::requested_vips;
+use crate::state::known_service::requested_vips;
 use types::address::Vip;
 use types::kubernetes::{Service, ServiceKey};
 
@@ -19,8 +19,8 @@ fn is_control_plane_address(ipam: &IpamState, vip: Vip) -> bool {
 
 /// Returns whether the Service `key` is refused, and a node may be about to change that.
 pub(crate) fn awaits_control_plane_address(ipam: &IpamState, key: &ServiceKey) -> bool {
-    let Some(record) = ipam.records.get(key) else { return false };
-    ipam.plan.refusals.contains_key(key) && requests_control_plane_address(ipam, &record.service)
+    let Some(known) = ipam.services.get(key) else { return false };
+    ipam.plan.refusals.contains_key(key) && requests_control_plane_address(ipam, &known.service)
 }
 
 pub(crate) fn requests_control_plane_address(ipam: &IpamState, service: &Service) -> bool {

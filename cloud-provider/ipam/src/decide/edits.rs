@@ -17,8 +17,8 @@ use crate::state::allocation_record::{
     AllocationRecord, external_ips_hash, missing_family, spec_agrees,
 };
 use crate::state::fencing::has_no_late_writes;
+use crate::state::known_service::{KnownService, annotated_vips, requested_vips};
 use crate::state::refusal::RefusalWithShortage;
-use crate::state::service_record::{ServiceRecord, annotated_vips, requested_vips};
 use crate::state::service_write::{Edit, ServiceWrite, has_finalizer};
 use crate::state::wait_queues::Shortage;
 use types::address::{AddressRequest, format_address_list};
@@ -27,27 +27,27 @@ use types::kubernetes::{FamilyPolicy, Service};
 /// Decides for a Service whose annotation is not blank and has no DNS name.
 pub(crate) fn decide_with_annotation(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
 ) -> Result<ServiceDecision, RefusalWithShortage> {
-    let service = &record.service;
+    let service = &known.service;
     let Request { mut wanted, is_final } = read_request(service)?;
-    if !is_final && let Some(decision) = decide_move(ipam, record, &wanted.addresses)? {
+    if !is_final && let Some(decision) = decide_move(ipam, known, &wanted.addresses)? {
         return Ok(decision);
     }
-    if !is_final && let Some(decision) = decide_replacement(ipam, record) {
+    if !is_final && let Some(decision) = decide_replacement(ipam, known) {
         return Ok(decision);
     }
-    check_requested(ipam, record, &wanted.addresses)?;
+    check_requested(ipam, known, &wanted.addresses)?;
     // Record the current `spec.externalIPs`. An edit of it that has not moved the Service now must not move
     // it later, as after an edit of the pools.
     wanted.external_ips = external_ips_hash(service);
     let mut write = ServiceWrite::adopt(service);
     // A controller that keeps removing our records removes the label, too, so do not write it again. The
     // finalizer rules out `kubectl replace`, which would have removed that as well.
-    if record.keeps_losing_records() && has_finalizer(service) {
+    if known.keeps_losing_records() && has_finalizer(service) {
         write.label = Edit::Keep;
     }
-    match add_missing_family(ipam, record, &wanted) {
+    match add_missing_family(ipam, known, &wanted) {
         // An older version has left that family out, and an upgrade changes no address.
         Ok(Some(_)) if AllocationRecord::confirmed(service).is_none() => {
             wanted.omitted_family = missing_family(service, &wanted.addresses);
@@ -71,8 +71,8 @@ pub(crate) fn decide_with_annotation(
     if service.requested_addresses().as_ref() != Ok(&addresses) {
         write.annotation = Edit::Set(format_address_list(&addresses));
     }
-    record_check(ipam, record, &mut wanted);
-    add_records(ipam, &mut write, record, wanted);
+    record_check(ipam, known, &mut wanted);
+    add_records(ipam, &mut write, known, wanted);
     if !write.is_needed() {
         return Ok(ServiceDecision::UpToDate(addresses));
     }
@@ -89,33 +89,33 @@ pub(crate) fn decide_with_annotation(
 /// pools are not known yet.
 fn add_missing_family(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     wanted: &AllocationRecord,
 ) -> Result<Option<Allocation>, RefusalWithShortage> {
     let Some(pools) = &ipam.pools else { return Ok(None) };
     if !wanted.addresses.is_empty() {
-        let missing = missing_family(&record.service, &wanted.addresses);
+        let missing = missing_family(&known.service, &wanted.addresses);
         if missing.is_none()
             || missing == wanted.omitted_family
-            || record.service.options.applied.annotation
+            || known.service.options.applied.annotation
         {
             return Ok(None);
         }
         // Both families come from one pool, and another one may be on another network.
-        if may_have_left_pool(ipam, &record.service, wanted, pools) {
+        if may_have_left_pool(ipam, &known.service, wanted, pools) {
             return Ok(None);
         }
     }
-    allocate(ipam, record, pools, &wanted.addresses).map(Some)
+    allocate(ipam, known, pools, &wanted.addresses).map(Some)
 }
 
 /// Returns what a Service with `PreferDualStack` waits for while it is up to date with one family.
-pub(crate) fn second_family_shortage(ipam: &IpamState, record: &ServiceRecord) -> Option<Shortage> {
-    if record.service.family_policy != FamilyPolicy::PreferDualStack {
+pub(crate) fn second_family_shortage(ipam: &IpamState, known: &KnownService) -> Option<Shortage> {
+    if known.service.family_policy != FamilyPolicy::PreferDualStack {
         return None;
     }
-    let current = AllocationRecord::current(&record.service)?;
-    add_missing_family(ipam, record, &current).err()?.shortage.map(|shortage| *shortage)
+    let current = AllocationRecord::current(&known.service)?;
+    add_missing_family(ipam, known, &current).err()?.shortage.map(|shortage| *shortage)
 }
 
 /// Returns whether `spec.loadBalancerIP` only repeats a former address, and none of `addresses`.

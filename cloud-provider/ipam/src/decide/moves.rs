@@ -11,13 +11,13 @@ use crate::state::allocation_record::{
     AllocationRecord, has_edited_annotation, missing_family, spec_agrees,
 };
 use crate::state::fencing::has_no_late_writes;
+use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::pool_choice::{pool_of, requested_pool};
 use crate::state::refusal::RefusalWithShortage;
 use crate::state::request::{
     NO_REQUEST, allocated_from, current_request, pool_request, recorded_request,
     request_without_own_pool,
 };
-use crate::state::service_record::{ServiceRecord, requested_vips};
 use crate::state::service_write::{Edit, ServiceWrite, has_finalizer};
 use types::address::{AddressRequest, format_address_list};
 use types::kubernetes::Service;
@@ -27,28 +27,28 @@ use types::pools::{Pools, pool_name};
 /// Service keeps these until there are new ones.
 pub(crate) fn decide_move(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     current: &[AddressRequest],
 ) -> Result<Option<ServiceDecision>, RefusalWithShortage> {
-    let service = &record.service;
-    let is_edited = record.has_edited_request() || has_edited_external_ips(service);
-    if !is_edited || has_fixed_address(record) {
+    let service = &known.service;
+    let is_edited = known.has_edited_request() || has_edited_external_ips(service);
+    if !is_edited || has_fixed_address(known) {
         return Ok(None);
     }
     let Some(pools) = &ipam.pools else { return Ok(Some(ServiceDecision::PoolsUnknown)) };
-    let Some(allocation) = move_target(ipam, record, pools, current)? else {
+    let Some(allocation) = move_target(ipam, known, pools, current)? else {
         return Ok(None);
     };
-    Ok(Some(move_to(ipam, record, allocation)))
+    Ok(Some(move_to(ipam, known, allocation)))
 }
 
 /// Returns the next write that gives a Service the addresses of `allocation` in place of its own.
 pub(crate) fn move_to(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     allocation: Allocation,
 ) -> ServiceDecision {
-    let service = &record.service;
+    let service = &known.service;
     // Without addresses of its own, the Service is decided again as a new one.
     if allocation.node_pool().is_some() {
         let write = ServiceWrite::remove_addresses(service);
@@ -65,26 +65,26 @@ pub(crate) fn move_to(
     write.annotation = Edit::Set(format_address_list(&addresses));
     write.copy_to_load_balancer_ip(service, &addresses);
     // The manifest of a copy has this field only because a provider once wrote it.
-    if record.is_unchecked_copy()
+    if known.is_unchecked_copy()
         && write.resulting_spec(service).is_some()
         && let Some(first) = addresses.first()
     {
         write.load_balancer_ip = Edit::Set(first.to_string());
     }
-    add_records(ipam, &mut write, record, chosen);
+    add_records(ipam, &mut write, known, chosen);
     ServiceDecision::Write(write, addresses)
 }
 
 pub(crate) fn move_target(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     pools: &Pools,
     current: &[AddressRequest],
 ) -> Result<Option<Allocation>, RefusalWithShortage> {
-    let service = &record.service;
+    let service = &known.service;
     let mut other_pool = None;
-    if record.has_edited_request() {
-        let requested = metallb_addresses(ipam, record, pools)?;
+    if known.has_edited_request() {
+        let requested = metallb_addresses(ipam, known, pools)?;
         if !requested.is_empty() {
             return Ok(Some(Allocation::requested(&requested)));
         }
@@ -93,13 +93,13 @@ pub(crate) fn move_target(
         });
     }
     if other_pool.is_some() || has_edited_external_ips(service) {
-        let external = external_addresses(ipam, record, pools)?;
+        let external = external_addresses(ipam, known, pools)?;
         if !external.is_empty() && external != current {
             return Ok(Some(Allocation::requested(&external)));
         }
     }
     match other_pool {
-        Some(_) => allocate_from_any_pool(ipam, record, pools).map(Some),
+        Some(_) => allocate_from_any_pool(ipam, known, pools).map(Some),
         None => Ok(None),
     }
 }
@@ -108,12 +108,12 @@ pub(crate) fn move_target(
 /// another request.
 pub(crate) fn request_to_move_from(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     addresses: &[AddressRequest],
 ) -> Option<String> {
-    let service = &record.service;
-    if record.request_before_replacement.is_some() && record.has_edited_request() {
-        return record.former_request();
+    let service = &known.service;
+    if known.request_before_replacement.is_some() && known.has_edited_request() {
+        return known.former_request();
     }
     // Whether or not this provider has seen the replacement, it finds an address of another pool in
     // the status.
@@ -130,10 +130,10 @@ pub(crate) fn request_to_move_from(
 pub(crate) fn add_records(
     ipam: &IpamState,
     write: &mut ServiceWrite,
-    record: &ServiceRecord,
+    known: &KnownService,
     mut chosen: AllocationRecord,
 ) {
-    let service = &record.service;
+    let service = &known.service;
     chosen.ignores_spec = !spec_agrees(write.resulting_spec(service), &chosen.addresses);
     record_user_request(service, write, &mut chosen);
     if chosen.omitted_family != missing_family(service, &chosen.addresses) {
@@ -143,14 +143,14 @@ pub(crate) fn add_records(
     if has_record && AllocationRecord::stored(service).as_ref() != Some(&chosen) {
         write.record = chosen.format().map_or(Edit::Remove, Edit::Set);
     }
-    if !has_record && gets_first_record(record, write) {
+    if !has_record && gets_first_record(known, write) {
         write.record = chosen.format().map_or(Edit::Keep, Edit::Set);
     }
     if write.is_needed() || allocated_from(service).is_some() {
         write.allocated_from = allocated_from_edit(ipam, write, service, &chosen.addresses);
     }
     let current = current_request(service);
-    let is_outdated = record.former_request().is_some_and(|former| former != current);
+    let is_outdated = known.former_request().is_some_and(|former| former != current);
     let is_missing = recorded_request(service).unwrap_or(NO_REQUEST) != current;
     if is_outdated || (is_missing && write.is_needed()) {
         write.allocated_for = Edit::Set(current);
@@ -201,17 +201,17 @@ fn allocated_from_edit(
 }
 
 /// Returns whether a Service without a record gets one with `write`, which may have no other change.
-fn gets_first_record(record: &ServiceRecord, write: &ServiceWrite) -> bool {
-    let service = &record.service;
+fn gets_first_record(known: &KnownService, write: &ServiceWrite) -> bool {
+    let service = &known.service;
     // A Service that the original provider has served gets only what it lacks.
     if has_finalizer(service)
         && !service.is_managed
         && write.annotation == Edit::Keep
-        && !record.has_lost_record()
+        && !known.has_lost_record()
     {
         return false;
     }
     let is_from_older_version =
         service.options.by_provider.annotation || recorded_request(service).is_some();
-    write.is_needed() || (is_from_older_version && !record.keeps_losing_records())
+    write.is_needed() || (is_from_older_version && !known.keeps_losing_records())
 }

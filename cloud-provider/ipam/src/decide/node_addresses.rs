@@ -146,7 +146,7 @@ pub(crate) fn addresses_of_node(
 
 /// Returns whether kube-vip moves `vip` between nodes. kubeadm's endpoint may be a node's own address.
 fn is_vip(ipam: &IpamState, vip: Vip) -> bool {
-    let mut holders = ipam.in_use.holders(vip).filter_map(|key| ipam.records.get(key));
+    let mut holders = ipam.in_use.holders(vip).filter_map(|key| ipam.services.get(key));
     ipam.in_use.reservers(vip).any(|reserver| *reserver == Reserver::ControlPlaneVip)
         || holders.any(|it| it.owned.contains(&vip) && it.service.has_in_status(vip))
 }

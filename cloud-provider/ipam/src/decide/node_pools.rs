@@ -129,7 +129,7 @@ fn check_port_holders(ipam: &IpamState, service: &Service, pool: &Pool) -> Resul
     let is_inherited = |service: &Service| inherited_nodes(ipam, service).next().is_some();
     let on_nodes: BTreeSet<_> =
         ipam.reserved.values().flatten().flat_map(|vip| ipam.in_use.holders(*vip)).collect();
-    let service_of = |key| Some(&ipam.records.get(key)?.service);
+    let service_of = |key| Some(&ipam.services.get(key)?.service);
     let inherited: Vec<&Service> = on_nodes
         .into_iter()
         .filter_map(service_of)
@@ -169,7 +169,7 @@ fn check_port_holders(ipam: &IpamState, service: &Service, pool: &Pool) -> Resul
 /// Returns the pool whose addresses a refused Service keeps. An edit of the pool takes nothing off
 /// the network, but kube-proxy serves every port of a Service on the addresses in its status.
 pub(crate) fn kept_node_pool(ipam: &IpamState, key: &ServiceKey) -> Option<String> {
-    let service = &ipam.records.get(key)?.service;
+    let service = &ipam.services.get(key)?.service;
     let record = kept_record(ipam, service).filter(|_| service.exceeded_limit.is_none())?;
     let has_no_new_port = service.ports.iter().all(|port| record.ports.contains(port));
     let may_stay = match ipam.pools.as_ref().and_then(|pools| pools.named(&record.pool)) {

@@ -10,30 +10,30 @@ use crate::decide::user_request::unrequested_addresses;
 use crate::state::IpamState;
 use crate::state::allocation_record::{AllocationRecord, UserRequest};
 use crate::state::free_addresses::Reserver;
+use crate::state::known_service::KnownService;
 use crate::state::refusal::RefusalWithShortage;
-use crate::state::service_record::ServiceRecord;
 use types::address::{AddressRequest, Vip};
 
 /// Returns the write that replaces an occupied address; `None` if there is none, or no free one.
 pub(crate) fn decide_replacement(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
 ) -> Option<ServiceDecision> {
-    Some(move_to(ipam, record, replacement_for(ipam, record)?.ok()?))
+    Some(move_to(ipam, known, replacement_for(ipam, known)?.ok()?))
 }
 
 /// Returns the addresses of the Service with a free one in place of the occupied one. `None` if it keeps them all.
 pub(crate) fn replacement_for(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
 ) -> Option<Result<Allocation, RefusalWithShortage>> {
-    let (occupied, current) = occupied_address(ipam, record)?;
+    let (occupied, current) = occupied_address(ipam, known)?;
     if !ipam.reserved.get(&Reserver::OtherHost)?.contains(&occupied) {
         return None;
     }
     let mut kept = current.addresses.clone();
     kept.retain(|address| address.vip() != Some(occupied));
-    let mut allocation = match allocate(ipam, record, ipam.pools.as_ref()?, &kept) {
+    let mut allocation = match allocate(ipam, known, ipam.pools.as_ref()?, &kept) {
         Ok(allocation) => allocation,
         Err(refusal) => return Some(Err(refusal)),
     };
@@ -49,11 +49,11 @@ pub(crate) fn replacement_for(
 /// Returns the address that may be replaced, and the record of all.
 pub(crate) fn occupied_address(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
 ) -> Option<(Vip, AllocationRecord)> {
-    let service = &record.service;
+    let service = &known.service;
     let vip = service.ready()?.occupied_address()?;
-    if let Some(current) = unrequested_addresses(record)
+    if let Some(current) = unrequested_addresses(known)
         && current.request == UserRequest::Removed
         && current.awaits_check
         && current.addresses.contains(&AddressRequest::Vip(vip))
@@ -61,11 +61,11 @@ pub(crate) fn occupied_address(
     {
         return Some((vip, current));
     }
-    if !record.never_reported.contains(&vip) || service.options.applied.annotation {
+    if !known.never_reported.contains(&vip) || service.options.applied.annotation {
         return None;
     }
     // A Service that has joined a working address stays with it.
-    let mut holders = ipam.in_use.holders(vip).filter_map(|key| ipam.records.get(key));
+    let mut holders = ipam.in_use.holders(vip).filter_map(|key| ipam.services.get(key));
     if holders.any(|holder| holder.service.has_in_status(vip)) {
         return None;
     }

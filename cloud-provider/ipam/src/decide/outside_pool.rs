@@ -3,9 +3,9 @@
 
 use crate::state::IpamState;
 use crate::state::allocation_record::AllocationRecord;
+use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::pool_choice::pool_of;
 use crate::state::request::allocated_from;
-use crate::state::service_record::{ServiceRecord, requested_vips};
 use crate::state::sorted_vec_set::SortedVecSet;
 use types::address::Vip;
 use types::annotations::LOADBALANCER_IPS;
@@ -17,17 +17,17 @@ use types::pools::Pools;
 
 pub(crate) fn outside_pool_addresses(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     pools: &Pools,
     before: &[Pools],
 ) -> SortedVecSet<Vip> {
-    let service = &record.service;
+    let service = &known.service;
     let mut outside = SortedVecSet::default();
     if !ipam.is_managed(service) || service.deleting {
         return outside;
     }
-    for vip in record.owned.iter().copied().filter(|vip| keeps(ipam, service, *vip)) {
-        let was_outside = record.outside_pool.contains(&vip);
+    for vip in known.owned.iter().copied().filter(|vip| keeps(ipam, service, *vip)) {
+        let was_outside = known.outside_pool.contains(&vip);
         let is_outside = match pools.admits_address(service, vip) {
             Some(true) => false,
             // A fixed address need not be in a pool. Only the former pools show that it was.
@@ -85,22 +85,22 @@ pub(crate) fn may_have_left_pool(
 }
 
 pub(crate) fn outside_pool_message(
-    record: &ServiceRecord,
+    known: &KnownService,
     pools: &Pools,
-    known: &KnownPools,
+    known_pools: &KnownPools,
 ) -> Option<String> {
-    if record.outside_pool.is_empty() {
+    if known.outside_pool.is_empty() {
         return None;
     }
-    let service = &record.service;
-    let addresses: Vec<_> = record.outside_pool.iter().map(ToString::to_string).collect();
+    let service = &known.service;
+    let addresses: Vec<_> = known.outside_pool.iter().map(ToString::to_string).collect();
     let addresses = addresses.join(" and ");
     let remedy = format!(
         "remove the annotation {LOADBALANCER_IPS} and spec.loadBalancerIP to get another address"
     );
-    let vips = Vec::from_iter(record.outside_pool.iter().copied());
-    if let Err(Obstacle::PoolUnknown(vip)) = place(service, &vips, known, Modes::default())
-        && known.name_of(vip).is_none()
+    let vips = Vec::from_iter(known.outside_pool.iter().copied());
+    if let Err(Obstacle::PoolUnknown(vip)) = place(service, &vips, known_pools, Modes::default())
+        && known_pools.name_of(vip).is_none()
     {
         return Some(format!(
             "the Service is not announced, because no pool has {addresses} any more: restore the pool, or {remedy}"

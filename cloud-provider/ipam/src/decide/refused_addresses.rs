@@ -4,29 +4,29 @@
 //! them for assigned if the Service has our label from an earlier address.
 
 use crate::decide::admission::admission_refusal;
-use crate::state::service_record::{ServiceRecord, requested_vips};
+use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::service_write::Edit;
 use crate::state::{IpamState, Isolation};
 use types::address::{AddressRequest, format_address_list};
 use types::reason::Reason;
 
 /// Returns the change of the annotation for a Service that was just reconciled.
-pub(crate) fn refused_addresses_edit(ipam: &IpamState, record: &ServiceRecord) -> Edit<String> {
-    let service = &record.service;
+pub(crate) fn refused_addresses_edit(ipam: &IpamState, known: &KnownService) -> Edit<String> {
+    let service = &known.service;
     let is_served =
         ipam.is_managed(service) && !service.deleting && service.exceeded_limit.is_none();
     if !is_served || ipam.pools.is_none() {
         return Edit::Keep;
     }
-    let refused = list_refused_addresses(ipam, record);
+    let refused = list_refused_addresses(ipam, known);
     if refused.as_deref() == service.refused_addresses() {
         return Edit::Keep;
     }
     refused.map_or(Edit::Remove, Edit::Set)
 }
 
-fn list_refused_addresses(ipam: &IpamState, record: &ServiceRecord) -> Option<String> {
-    let service = &record.service;
+fn list_refused_addresses(ipam: &IpamState, known: &KnownService) -> Option<String> {
+    let service = &known.service;
     if ipam.isolation != Isolation::Off || !ipam.plan.refusals.contains_key(&service.key) {
         return None;
     }
@@ -37,7 +37,7 @@ fn list_refused_addresses(ipam: &IpamState, record: &ServiceRecord) -> Option<St
     let requested = service.requested_addresses().ok()?;
     let mut refused = Vec::new();
     for vip in requested_vips(&requested) {
-        let Some(refusal) = admission_refusal(ipam, record, vip) else { continue };
+        let Some(refusal) = admission_refusal(ipam, known, vip) else { continue };
         // A typo in the pool neither starts nor ends an announcement.
         if refusal.reason == Reason::NotAllowed || service.was_refused(vip) {
             refused.push(AddressRequest::Vip(vip));

@@ -13,25 +13,25 @@ use crate::decide::tenants::lacks_tenant_pools;
 use crate::decide::unrequested::{decide_unrequested, record_check, record_removal_of_both_fields};
 use crate::decide::user_request::{is_blank, unrequested_addresses};
 use crate::state::allocation_record::{AllocationRecord, missing_family, spec_agrees};
+use crate::state::known_service::{KnownService, requested_vips, visible_vips};
 use crate::state::pool_choice::pool_of;
 use crate::state::refusal::{Refusal, RefusalWithShortage};
-use crate::state::service_record::{ServiceRecord, requested_vips, visible_vips};
 use crate::state::service_write::{Edit, ServiceWrite, has_provider_marks};
 use crate::state::{BeforePools, IpamState};
 use types::address::{AddressRequest, format_address_list};
 use types::kubernetes::{FamilyPolicy, Service, ServiceType};
 use types::reason::Reason;
 
-pub(crate) fn decide_for_service(ipam: &IpamState, record: &ServiceRecord) -> ServiceDecision {
-    let service = &record.service;
+pub(crate) fn decide_for_service(ipam: &IpamState, known: &KnownService) -> ServiceDecision {
+    let service = &known.service;
     if ipam.is_managed(service) && !service.deleting {
-        return decide_addresses(ipam, record).unwrap_or_else(ServiceDecision::Refused);
+        return decide_addresses(ipam, known).unwrap_or_else(ServiceDecision::Refused);
     }
     // A cloud controller puts the same finalizer on its control-plane Service; it is ours only together with our label.
     if service.options.is_cloud_control_plane && !(service.deleting && was_ours(service)) {
         return ServiceDecision::UpToDate(Vec::new());
     }
-    let write = match (record.was_managed || should_clean_up(ipam, service), service.deleting) {
+    let write = match (known.was_managed || should_clean_up(ipam, service), service.deleting) {
         (false, _) => None,
         (true, true) => Some(ServiceWrite::remove_finalizer(service)),
         (true, false) => clean_up_write(ipam, service),
@@ -57,9 +57,9 @@ fn should_clean_up(ipam: &IpamState, service: &Service) -> bool {
 /// [`choose_addresses`] says.
 fn decide_addresses(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
 ) -> Result<ServiceDecision, RefusalWithShortage> {
-    let service = &record.service;
+    let service = &known.service;
     if let Some(message) = &service.exceeded_limit {
         return Err(Refusal::new(Reason::LimitExceeded, &**message).into());
     }
@@ -68,18 +68,18 @@ fn decide_addresses(
         return Ok(ServiceDecision::PoolsUnknown);
     }
     if !service.dns_names().is_empty() {
-        return decide_for_dns_service(ipam, record);
+        return decide_for_dns_service(ipam, known);
     }
-    if let Some(decision) = decide_unrequested(ipam, record)? {
+    if let Some(decision) = decide_unrequested(ipam, known)? {
         return Ok(decision);
     }
     if !is_blank(service.loadbalancer_ips.as_deref()) {
-        return decide_with_annotation(ipam, record);
+        return decide_with_annotation(ipam, known);
     }
     let spec = service.load_balancer_ip.as_deref().unwrap_or_default();
     let mut specified = parse_requested_addresses(service, spec, AddressField::Spec)?;
     // The provider's copy in the spec has only the first address of a removed annotation.
-    if let Some(current) = unrequested_addresses(record) {
+    if let Some(current) = unrequested_addresses(known) {
         specified = current.addresses;
         specified
             .retain(|it| service.families.is_empty() || service.families.contains(&it.family()));
@@ -90,11 +90,11 @@ fn decide_addresses(
         };
         specified.retain(|address| !address.vip().is_some_and(is_lost));
     }
-    check_requested(ipam, record, &specified)?;
+    check_requested(ipam, known, &specified)?;
     let allocation = if specified.is_empty() {
-        choose_addresses(ipam, record)?
+        choose_addresses(ipam, known)?
     } else {
-        fill_from_pool(ipam, record, &specified)?
+        fill_from_pool(ipam, known, &specified)?
     };
     let Some(allocation) = allocation else { return Ok(ServiceDecision::PoolsUnknown) };
     if let Some(name) = allocation.node_pool() {
@@ -105,10 +105,10 @@ fn decide_addresses(
     } else {
         record_for_spec(service, &allocation.addresses)
     };
-    record_check(ipam, record, &mut chosen);
+    record_check(ipam, known, &mut chosen);
     // If `spec.externalIPs` was edited with a replacement, the Service moves with the next write.
     if chosen.is_from_pool {
-        chosen.external_ips = record.external_ips_before_replacement.unwrap_or(chosen.external_ips);
+        chosen.external_ips = known.external_ips_before_replacement.unwrap_or(chosen.external_ips);
     }
     let Allocation { addresses, pool } = allocation;
     let mut write = ServiceWrite { pool, ..ServiceWrite::adopt(service) };
@@ -120,10 +120,10 @@ fn decide_addresses(
             record_removal_of_both_fields(service, &mut write, &mut chosen);
         }
     }
-    add_records(ipam, &mut write, record, chosen);
+    add_records(ipam, &mut write, known, chosen);
     // A replaced Service first gets its addresses back, and then moves as after an edit.
     if specified.is_empty()
-        && let Some(former) = request_to_move_from(ipam, record, &addresses)
+        && let Some(former) = request_to_move_from(ipam, known, &addresses)
     {
         write.allocated_for = Edit::Set(former);
     }
@@ -134,17 +134,17 @@ fn decide_addresses(
 /// `spec.externalIPs`, else new ones. `None`: the pools are not known yet.
 fn choose_addresses(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
 ) -> Result<Option<Allocation>, RefusalWithShortage> {
     let Some(pools) = &ipam.pools else { return Ok(None) };
-    let service = &record.service;
-    let adopted = adopted_addresses(ipam, record, pools);
+    let service = &known.service;
+    let adopted = adopted_addresses(ipam, known, pools);
     // A replaced Service gets its addresses back first: the annotation of MetalLB may be a leftover, or may
     // request addresses that are not available yet.
-    let is_restored = record.request_before_replacement.is_some()
+    let is_restored = known.request_before_replacement.is_some()
         && adopted.as_ref().is_ok_and(|addresses| !addresses.is_empty());
     if !is_restored {
-        let requested = metallb_addresses(ipam, record, pools)?;
+        let requested = metallb_addresses(ipam, known, pools)?;
         if !requested.is_empty() {
             return Ok(Some(Allocation::requested(&requested)));
         }
@@ -154,7 +154,7 @@ fn choose_addresses(
     }
     let mut addresses = adopted?;
     let Some(pool) = requested_vips(&addresses).find_map(|vip| pool_of(pools, service, vip)) else {
-        let external = match external_addresses(ipam, record, pools) {
+        let external = match external_addresses(ipam, known, pools) {
             // Fall back to a pool. Earlier versions did not treat `spec.externalIPs` as a request, and
             // manifests that have the field got an address from a pool there.
             Err(refusal)
@@ -167,11 +167,11 @@ fn choose_addresses(
         if !external.is_empty() {
             return Ok(Some(Allocation::requested(&external)));
         }
-        return allocate_from_any_pool(ipam, record, pools).map(Some);
+        return allocate_from_any_pool(ipam, known, pools).map(Some);
     };
     let allow_missing = service.family_policy == FamilyPolicy::PreferDualStack;
     if missing_family(service, &addresses).is_some()
-        && let Some(filled) = allocate_missing(ipam, record, &addresses, allow_missing)?
+        && let Some(filled) = allocate_missing(ipam, known, &addresses, allow_missing)?
     {
         addresses = filled.addresses;
     }
@@ -183,12 +183,12 @@ fn choose_addresses(
 /// here, and nothing is added to it. Addresses beside the name are its own like any that a user has chosen.
 fn decide_for_dns_service(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
 ) -> Result<ServiceDecision, RefusalWithShortage> {
-    let service = &record.service;
+    let service = &known.service;
     let text = service.loadbalancer_ips.as_deref().unwrap_or_default();
     let addresses = parse_requested_addresses(service, text, AddressField::Annotation)?;
-    check_requested(ipam, record, &addresses)?;
+    check_requested(ipam, known, &addresses)?;
     // What this provider wrote before the name was set is not true any more.
     let mut write = ServiceWrite::remove_records(service);
     let options = &service.options;
@@ -246,28 +246,28 @@ fn clean_up_write(ipam: &IpamState, service: &Service) -> Option<ServiceWrite> {
 /// that this provider wrote, and the family that was lost with the annotation is assigned again.
 fn fill_from_pool(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     specified: &[AddressRequest],
 ) -> Result<Option<Allocation>, RefusalWithShortage> {
-    let service = &record.service;
+    let service = &known.service;
     let restores_family = service.is_managed && missing_family(service, specified).is_some();
     if !restores_family {
         return Ok(Some(Allocation::requested(specified)));
     }
     let allow_missing = service.family_policy == FamilyPolicy::PreferDualStack;
-    allocate_missing(ipam, record, specified, allow_missing)
+    allocate_missing(ipam, known, specified, allow_missing)
 }
 
 /// Adds addresses from the pool for the families that are missing in `fixed`. With `allow_missing` it returns `fixed`
 /// if the pool has none.
 fn allocate_missing(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     fixed: &[AddressRequest],
     allow_missing: bool,
 ) -> Result<Option<Allocation>, RefusalWithShortage> {
     let Some(pools) = &ipam.pools else { return Ok(None) };
-    match allocate(ipam, record, pools, fixed) {
+    match allocate(ipam, known, pools, fixed) {
         Err(_) if allow_missing => Ok(Some(Allocation::requested(fixed))),
         filled => filled.map(Some),
     }

@@ -7,9 +7,9 @@ use crate::state::IpamState;
 use crate::state::allocation_record::{
     AllocationRecord, external_ips_hash, labels_hash, missing_family, sharing_key_hash, spec_agrees,
 };
+use crate::state::known_service::{KnownService, annotated_vips, requested_vips};
 use crate::state::pool_choice::{candidate_pools, key_of, unknown_pool_refusal};
 use crate::state::request::{current_request, metallb_ips, pool_request};
-use crate::state::service_record::{ServiceRecord, annotated_vips, requested_vips};
 use crate::state::service_write::{Edit, ServiceWrite};
 use crate::state::sharing_keys::sharing_key;
 use types::address::{AddressRequest, Vip, format_address_list, parse_address_list};
@@ -20,10 +20,10 @@ use types::pools::Pools;
 /// Returns the warning for a Service with this `decision`.
 pub(crate) fn unmet_request(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     decision: &ServiceDecision,
 ) -> Option<String> {
-    let service = &record.service;
+    let service = &known.service;
     if !ipam.is_managed(service) || service.deleting {
         return None;
     }
@@ -50,12 +50,12 @@ pub(crate) fn unmet_request(
             Edit::Set(text) => AllocationRecord::parse(text),
             Edit::Keep | Edit::Remove => AllocationRecord::current(service),
         };
-        let unmet_addresses = unmet_addresses(ipam, record, pools, addresses);
+        let unmet_addresses = unmet_addresses(ipam, known, pools, addresses);
         causes.extend(unmet_addresses.or_else(|| unmet_pool(service, pools, addresses)));
         // A replaced Service moves with the next write.
         if chosen.as_ref().is_none_or(|it| it.external_ips == external_ips_hash(service)) {
             let unmet = unmet_external_ips(service, pools, addresses);
-            causes.extend(unmet.map(|cause| match external_addresses(ipam, record, pools) {
+            causes.extend(unmet.map(|cause| match external_addresses(ipam, known, pools) {
                 Ok(_) => cause,
                 Err(refusal) => {
                     format!("spec.externalIPs cannot be met, because {}", refusal.message)
@@ -78,18 +78,18 @@ pub(crate) fn unmet_request(
 
 fn unmet_addresses(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     pools: &Pools,
     addresses: &[AddressRequest],
 ) -> Option<String> {
-    let annotation = metallb_ips(&record.service)?;
+    let annotation = metallb_ips(&known.service)?;
     if let Ok(requested) = parse_address_list(&annotation.value)
         && requested.iter().all(|address| addresses.contains(address))
     {
         return None;
     }
     let name = &annotation.name;
-    Some(match check_metallb_addresses(ipam, record, pools, annotation) {
+    Some(match check_metallb_addresses(ipam, known, pools, annotation) {
         Ok(_) => overridden_message(name, &annotation.value),
         Err(refusal) if refusal.message.contains(name.as_str()) => refusal.message,
         Err(refusal) => format!("annotation {name} cannot be met, because {}", refusal.message),
@@ -105,7 +105,7 @@ fn unshared_address(
     let mut of_others = ipam.sharing_keys.addresses(&ipam.sharing_group(service)?);
     of_others.retain(|vip| {
         let holders = ipam.in_use.holders(*vip).filter(|key| **key != service.key);
-        holders.filter_map(|key| ipam.records.get(key)).any(|other| {
+        holders.filter_map(|key| ipam.services.get(key)).any(|other| {
             let service_has_it = annotated_vips(&other.service).contains(vip)
                 || other.service.has_in_status(*vip)
                 || other.in_flight.contains(vip);
@@ -142,7 +142,7 @@ fn unmet_edit_of_sharing_key(
         return None;
     }
     for vip in requested_vips(&chosen.addresses).filter(|_| chosen.sharing_key.is_some()) {
-        let mut holders = ipam.in_use.holders(vip).filter_map(|key| ipam.records.get(key));
+        let mut holders = ipam.in_use.holders(vip).filter_map(|key| ipam.services.get(key));
         if let Some(other) = holders.find(|it| sharing_key_hash(&it.service) == chosen.sharing_key)
         {
             return Some(format!(

@@ -10,9 +10,9 @@ use crate::decide::requested::check_requested;
 use crate::decide::user_request::{removed_request, unrequested_addresses};
 use crate::state::IpamState;
 use crate::state::allocation_record::{AllocationRecord, UserRequest};
+use crate::state::known_service::{KnownService, Origin, requested_vips};
 use crate::state::pool_choice::invalid_pool_refusal;
 use crate::state::refusal::{Refusal, RefusalWithShortage};
-use crate::state::service_record::{Origin, ServiceRecord, requested_vips};
 use crate::state::service_write::ServiceWrite;
 use types::address::{AddressRequest, Family, Vip, format_address_list};
 use types::kubernetes::{Service, ServiceKey};
@@ -36,14 +36,14 @@ enum Verdict {
 /// One that waits holds them, so that the order of a restore does not matter.
 pub(crate) fn decide_unrequested(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
 ) -> Result<Option<ServiceDecision>, RefusalWithShortage> {
-    let Some(current) = replaceable_addresses(ipam, record) else { return Ok(None) };
+    let Some(current) = replaceable_addresses(ipam, known) else { return Ok(None) };
     let Some(pools) = &ipam.pools else { return Ok(Some(ServiceDecision::PoolsUnknown)) };
-    let Verdict::Fails(cause) = check(ipam, record, pools, &current)? else { return Ok(None) };
-    let allocation = match move_target(ipam, record, pools, &current.addresses)? {
+    let Verdict::Fails(cause) = check(ipam, known, pools, &current)? else { return Ok(None) };
+    let allocation = match move_target(ipam, known, pools, &current.addresses)? {
         Some(requested) => requested,
-        None => allocate_from_any_pool(ipam, record, pools)?,
+        None => allocate_from_any_pool(ipam, known, pools)?,
     };
     let old = format_address_list(&current.addresses);
     let new = match allocation.node_pool() {
@@ -54,7 +54,7 @@ pub(crate) fn decide_unrequested(
         UserRequest::Removed => "its request was removed",
         UserRequest::Unrecorded | UserRequest::Present => "it is from a backup or a copy",
     };
-    let mut decision = move_to(ipam, record, allocation);
+    let mut decision = move_to(ipam, known, allocation);
     // A pool for DHCP gives 0.0.0.0 again.
     if let ServiceDecision::Write(write, _) = &mut decision
         && old != new
@@ -93,12 +93,12 @@ fn replacement_warning(old: &str, new: &str, cause: &str) -> String {
 
 /// Notes in the record of addresses that a Service keeps whether no user asks for them, and whether
 /// their check is still open.
-pub(crate) fn record_check(ipam: &IpamState, record: &ServiceRecord, kept: &mut AllocationRecord) {
+pub(crate) fn record_check(ipam: &IpamState, known: &KnownService, kept: &mut AllocationRecord) {
     // The next apply of an exported Service would undo the change.
-    if record.service.options.applied.record && record.origin != Origin::Here {
+    if known.service.options.applied.record && known.origin != Origin::Here {
         return;
     }
-    let Some(current) = replaceable_addresses(ipam, record) else {
+    let Some(current) = replaceable_addresses(ipam, known) else {
         kept.awaits_check = false;
         if kept.request == UserRequest::Removed {
             kept.request = UserRequest::Present;
@@ -107,23 +107,23 @@ pub(crate) fn record_check(ipam: &IpamState, record: &ServiceRecord, kept: &mut 
     };
     kept.is_from_pool = current.is_from_pool;
     kept.request = current.request;
-    kept.awaits_check = has_open_check(ipam, record);
+    kept.awaits_check = has_open_check(ipam, known);
 }
 
 /// Returns whether a Service has addresses that no user asks for, and that are not known to work.
-pub(crate) fn has_open_check(ipam: &IpamState, record: &ServiceRecord) -> bool {
-    let (Some(current), Some(pools)) = (replaceable_addresses(ipam, record), &ipam.pools) else {
+pub(crate) fn has_open_check(ipam: &IpamState, known: &KnownService) -> bool {
+    let (Some(current), Some(pools)) = (replaceable_addresses(ipam, known), &ipam.pools) else {
         return false;
     };
-    check(ipam, record, pools, &current) != Ok(Verdict::Works)
+    check(ipam, known, pools, &current) != Ok(Verdict::Works)
 }
 
 /// Returns the Services that may have to give an address to the one that was just refused.
 pub(crate) fn holders_without_request(ipam: &IpamState, refused: &ServiceKey) -> Vec<ServiceKey> {
-    let wanted = ipam.records.get(refused).into_iter().flat_map(|record| &record.held);
+    let wanted = ipam.services.get(refused).into_iter().flat_map(|known| &known.held);
     let mut holders = Vec::new();
     for key in wanted.flat_map(|vip| ipam.in_use.holders(*vip)) {
-        let holder = ipam.records.get(key);
+        let holder = ipam.services.get(key);
         if key != refused && holder.is_some_and(|holder| has_recorded_removal(&holder.service)) {
             holders.push(key.clone());
         }
@@ -135,21 +135,21 @@ pub(crate) fn has_recorded_removal(service: &Service) -> bool {
     AllocationRecord::stored(service).is_some_and(|stored| stored.request == UserRequest::Removed)
 }
 
-fn replaceable_addresses(ipam: &IpamState, record: &ServiceRecord) -> Option<AllocationRecord> {
+fn replaceable_addresses(ipam: &IpamState, known: &KnownService) -> Option<AllocationRecord> {
     // A reservation at a cloud is in no pool, and a new one costs money.
     if ipam.cloud.is_some() {
         return None;
     }
-    unrequested_addresses(record)
+    unrequested_addresses(known)
 }
 
 fn check(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     pools: &Pools,
     current: &AllocationRecord,
 ) -> Result<Verdict, Refusal> {
-    let service = &record.service;
+    let service = &known.service;
     let is_removed = current.request == UserRequest::Removed;
     let mut addresses = current.addresses.clone();
     addresses.retain(|it| service.families.is_empty() || service.families.contains(&it.family()));
@@ -171,7 +171,7 @@ fn check(
     let mut verdict = Verdict::Works;
     for address in &addresses {
         verdict = verdict.max(match *address {
-            AddressRequest::Vip(vip) => check_vip(ipam, record, pools, vip, is_removed)?,
+            AddressRequest::Vip(vip) => check_vip(ipam, known, pools, vip, is_removed)?,
             // A copy has had no time to ask for its lease.
             AddressRequest::Dhcp(family) if is_removed && !has_lease(service, family) => {
                 Verdict::Fails("no DHCP server has answered".to_owned())
@@ -180,8 +180,8 @@ fn check(
         });
     }
     // A port that is added while the check is open is refused like that of any other Service.
-    if record.new_ports.is_empty()
-        && let Err(refusal) = check_requested(ipam, record, &addresses)
+    if known.new_ports.is_empty()
+        && let Err(refusal) = check_requested(ipam, known, &addresses)
     {
         return Ok(Verdict::Fails(format!("the Service may not have it ({})", refusal.reason)));
     }
@@ -190,12 +190,12 @@ fn check(
 
 fn check_vip(
     ipam: &IpamState,
-    record: &ServiceRecord,
+    known: &KnownService,
     pools: &Pools,
     vip: Vip,
     is_removed: bool,
 ) -> Result<Verdict, Refusal> {
-    let service = &record.service;
+    let service = &known.service;
     let is_admitted = pools.admits_address(service, vip);
     // A typing error in the ConfigMap must not change an address.
     if is_admitted.is_none()
@@ -208,7 +208,7 @@ fn check_vip(
         return Ok(Verdict::Fails("another host answers for it".to_owned()));
     }
     // Another address of the pool would be on the same network. GitOps would undo a second replacement.
-    if is_admitted == Some(true) || record.origin == Origin::AppliedAgain {
+    if is_admitted == Some(true) || known.origin == Origin::AppliedAgain {
         let may_be_occupied = is_removed && !service.has_in_status(vip);
         return Ok(if may_be_occupied { Verdict::Unknown } else { Verdict::Works });
     }
@@ -247,7 +247,7 @@ fn has_lease(service: &Service, family: Family) -> bool {
 /// Returns a Service of the same namespace that asks for `vip`, and cannot have it beside `holder`.
 fn requester_of<'a>(ipam: &'a IpamState, holder: &Service, vip: Vip) -> Option<&'a ServiceKey> {
     let others = ipam.in_use.holders(vip).filter(|key| **key != holder.key);
-    for other in others.filter_map(|key| ipam.records.get(key)) {
+    for other in others.filter_map(|key| ipam.services.get(key)) {
         let key = &other.service.key;
         let refusal = ipam.plan.refusals.get(key).map(|refusal| refusal.reason);
         // A Service that shares the address and has gained a port does not ask for it. Nor does a copy.

@@ -3,18 +3,18 @@
 
 use crate::decide::node_pools::host_port_purpose;
 use crate::state::free_addresses::Reserver;
-use crate::state::service_record::ServiceRecord;
+use crate::state::known_service::KnownService;
 use crate::state::{IpamState, Isolation};
 use types::address::Vip;
 use types::annotations::LOADBALANCER_IPS;
 
 /// Returns the warning for a Service whose field takes the clients of others, or opens its source ranges.
-pub(crate) fn unsafe_external_ips(ipam: &IpamState, record: &ServiceRecord) -> Option<String> {
-    let service = &record.service;
+pub(crate) fn unsafe_external_ips(ipam: &IpamState, known: &KnownService) -> Option<String> {
+    let service = &known.service;
     let listed = &service.options.external_ips;
     let mut warnings = Vec::new();
     if let Some((vip, owner)) =
-        listed.iter().find_map(|vip| Some((vip, other_owner(ipam, record, *vip)?)))
+        listed.iter().find_map(|vip| Some((vip, other_owner(ipam, known, *vip)?)))
     {
         warnings.push(format!("spec.externalIPs has {vip}, which belongs to {owner}, and kube-proxy may send its clients to this Service: remove it from that field"));
     }
@@ -28,9 +28,9 @@ pub(crate) fn unsafe_external_ips(ipam: &IpamState, record: &ServiceRecord) -> O
 
 /// Returns whose address `vip` is, unless the Service may have it. One that nobody has is often the
 /// public address behind NAT.
-fn other_owner(ipam: &IpamState, record: &ServiceRecord, vip: Vip) -> Option<String> {
-    let service = &record.service;
-    if record.owned.contains(&vip) && !ipam.plan.refusals.contains_key(&service.key) {
+fn other_owner(ipam: &IpamState, known: &KnownService, vip: Vip) -> Option<String> {
+    let service = &known.service;
+    if known.owned.contains(&vip) && !ipam.plan.refusals.contains_key(&service.key) {
         return None;
     }
     // Without tenants, Services share addresses through `spec.externalIPs` on purpose. One takes clients away
@@ -56,7 +56,7 @@ fn other_owner(ipam: &IpamState, record: &ServiceRecord, vip: Vip) -> Option<Str
     // Another load balancer has given this Service the address, and may let Services share it on other ports.
     let is_given_by_other = !ipam.is_managed(service) && service.has_in_status(vip);
     let others = ipam.in_use.holders(vip).filter(|key| **key != service.key);
-    for other in others.filter_map(|key| ipam.records.get(key)) {
+    for other in others.filter_map(|key| ipam.services.get(key)) {
         let is_ours = other.owned.contains(&vip);
         if !is_ours && !other.service.has_in_status(vip) {
             continue;

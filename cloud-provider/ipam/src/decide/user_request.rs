@@ -1,16 +1,16 @@
 //! Tells a user's request for an address from what the provider has written into the same two fields.
 
 use crate::state::allocation_record::{AllocationRecord, UserRequest, spec_agrees};
+use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::request::metallb_ips;
-use crate::state::service_record::{ServiceRecord, requested_vips};
 use crate::state::service_write::{Edit, ServiceWrite};
 use types::address::{AddressRequest, parse_address_list};
 use types::kubernetes::Service;
 
 /// Returns the record of a Service with addresses that no user asks for: it was restored or copied, or
 /// its request was removed. `None` for any other Service.
-pub(crate) fn unrequested_addresses(record: &ServiceRecord) -> Option<AllocationRecord> {
-    let service = &record.service;
+pub(crate) fn unrequested_addresses(known: &KnownService) -> Option<AllocationRecord> {
+    let service = &known.service;
     let spec = service.load_balancer_ip.as_deref();
     // Without both fields, a Service is decided like a new one.
     let mut stored = if is_blank(service.loadbalancer_ips.as_deref()) && !is_blank(spec) {
@@ -22,7 +22,7 @@ pub(crate) fn unrequested_addresses(record: &ServiceRecord) -> Option<Allocation
         return None;
     }
     // Whoever has created a copy is the manager of all its fields, and has asked for none.
-    if record.is_unchecked_copy() {
+    if known.is_unchecked_copy() {
         stored.is_from_pool = true;
         stored.request = UserRequest::Unrecorded;
         stored.awaits_check = true;

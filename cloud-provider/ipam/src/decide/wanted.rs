@@ -3,10 +3,10 @@
 use crate::decide::allocate::{AddressField, parse_requested_addresses};
 use crate::decide::external_ips::{counting_addresses, has_edited_external_ips};
 use crate::state::allocation_record::{AllocationRecord, spec_agrees};
+use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::pool_choice::{pool_of, requested_pool};
 use crate::state::refusal::Refusal;
 use crate::state::request::metallb_ips;
-use crate::state::service_record::{ServiceRecord, requested_vips};
 use types::address::{AddressRequest, Vip};
 use types::kubernetes::Service;
 use types::pools::Pools;
@@ -84,23 +84,23 @@ fn replace_by_family(
 }
 
 /// Returns whether a manifest has the address, which takes precedence over any other request.
-pub(crate) fn has_fixed_address(record: &ServiceRecord) -> bool {
-    let service = &record.service;
+pub(crate) fn has_fixed_address(known: &KnownService) -> bool {
+    let service = &known.service;
     let applied = service.options.applied;
     applied.annotation
         || (applied.load_balancer_ip && service.load_balancer_ip.is_some())
         // An address that is left after a replacement is from the manifest.
-        || record.request_before_replacement.is_some()
+        || known.request_before_replacement.is_some()
 }
 
 /// Returns the addresses that the Service asks for now; `None` if that request is invalid.
-pub(crate) fn wanted_vips(record: &ServiceRecord, pools: &Pools) -> Option<Vec<Vip>> {
-    let service = &record.service;
+pub(crate) fn wanted_vips(known: &KnownService, pools: &Pools) -> Option<Vec<Vip>> {
+    let service = &known.service;
     let Request { wanted, is_final } = read_request(service).ok()?;
     let mut addresses = wanted.addresses;
-    if !is_final && !has_fixed_address(record) {
+    if !is_final && !has_fixed_address(known) {
         if let Some(annotation) = metallb_ips(service)
-            && record.has_edited_request()
+            && known.has_edited_request()
         {
             addresses = parse_requested_addresses(
                 service,

@@ -6,8 +6,8 @@ use crate::report::explain::explain_choice;
 use crate::report::snapshot::Snapshot;
 use crate::state::IpamState;
 use crate::state::event::Event;
+use crate::state::known_service::requested_vips;
 use crate::state::request::has_metallb_annotation;
-use crate::state::service_record::requested_vips;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::kubernetes::{Service, ServiceType};
@@ -34,8 +34,8 @@ pub(super) fn report_changes(
     let mut ipam = snapshot.into_state(Some(data));
     reconcile(&mut ipam);
     let Some(pools) = &ipam.pools else { return };
-    for (key, record) in &ipam.records {
-        if let Some(change) = describe_change(&ipam, pools, &record.service) {
+    for (key, known) in &ipam.services {
+        if let Some(change) = describe_change(&ipam, pools, &known.service) {
             messages.warn(format!("Service {key} {change}"));
         }
     }

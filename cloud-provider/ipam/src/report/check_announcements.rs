@@ -3,7 +3,7 @@
 use crate::report::announcing_nodes::AnnouncingNodes;
 use crate::report::findings::{Finding, Rule, join_affected};
 use crate::report::snapshot::Snapshot;
-use crate::state::service_record::requested_vips;
+use crate::state::known_service::requested_vips;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::annotations::ANNOUNCED_BY_POOL;

@@ -11,9 +11,9 @@ use crate::report::findings::{Finding, Rule, join_names};
 use crate::report::pools_report::services_without_address;
 use crate::report::snapshot::Snapshot;
 use crate::state::IpamState;
+use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::pool_choice::candidate_pools;
 use crate::state::refusal::Refusal;
-use crate::state::service_record::{ServiceRecord, requested_vips};
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::{Family, Vip};
 use types::kubernetes::ServiceKey;
@@ -180,7 +180,7 @@ fn refused_services(ipam: &IpamState, without_address: &[ServiceKey]) -> Vec<Fin
 fn addresses_not_kept(ipam: &IpamState) -> Vec<Finding> {
     let Some(pools) = &ipam.pools else { return Vec::new() };
     let mut findings = Vec::new();
-    for ServiceRecord { service, .. } in ipam.records.values().map(Box::as_ref) {
+    for KnownService { service, .. } in ipam.services.values().map(Box::as_ref) {
         let of_nodes = service.node_pool().into_iter().flat_map(|record| &record.ingress);
         let present: Vec<Vip> =
             service.ingress.iter().chain(of_nodes).flat_map(|entry| Vip::new(entry.ip)).collect();
@@ -231,9 +231,9 @@ fn addresses_not_kept(ipam: &IpamState) -> Vec<Finding> {
 fn services_outside_pool(ipam: &IpamState) -> Vec<Finding> {
     let mut by_pool: BTreeMap<Option<&str>, Vec<String>> = BTreeMap::new();
     for key in ipam.plan.outside_pool.keys() {
-        let Some(record) = ipam.records.get(key) else { continue };
+        let Some(known) = ipam.services.get(key) else { continue };
         let addresses =
-            record.outside_pool.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
+            known.outside_pool.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
         by_pool.entry(valid_pool_key(ipam, key)).or_default().push(format!("{key} {addresses}"));
     }
     let finding = |(pool, services): (Option<&str>, Vec<String>)| {
@@ -253,7 +253,7 @@ fn services_outside_pool(ipam: &IpamState) -> Vec<Finding> {
 
 /// Returns the key of the pool for the Service, if there is exactly one and that is valid.
 fn valid_pool_key<'a>(ipam: &'a IpamState, key: &ServiceKey) -> Option<&'a str> {
-    let service = &ipam.records.get(key)?.service;
+    let service = &ipam.services.get(key)?.service;
     let mut candidates =
         candidate_pools(ipam.pools.as_ref()?, &ipam.automatic_pools, service, None).ok()?;
     let pool = candidates.pop()?;

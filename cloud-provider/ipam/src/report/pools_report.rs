@@ -6,7 +6,7 @@ use crate::reconcile::reconcile;
 use crate::report::snapshot::Snapshot;
 use crate::state::IpamState;
 use crate::state::free_addresses::PoolState;
-use crate::state::service_record::{ServiceRecord, is_only_external};
+use crate::state::known_service::{KnownService, is_only_external};
 use crate::state::service_write::{Edit, ServiceWrite};
 use serde::{Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
@@ -192,16 +192,16 @@ impl Report {
 
 /// Returns the managed Services that neither have an address nor request a certain one.
 pub(crate) fn services_without_address(ipam: &IpamState) -> Vec<ServiceKey> {
-    let has_no_address = |record: &ServiceRecord| {
-        let service = &record.service;
+    let has_no_address = |known: &KnownService| {
+        let service = &known.service;
         let requests_address = service.address_sources().map_or(true, |named| !named.is_empty());
-        record.held.iter().all(|vip| is_only_external(record, *vip))
+        known.held.iter().all(|vip| is_only_external(known, *vip))
             && service.node_pool().is_none()
             && !requests_address
             && ipam.is_managed(service)
             && !service.deleting
     };
-    let services_without_address = ipam.records.iter().filter(|(_, record)| has_no_address(record));
+    let services_without_address = ipam.services.iter().filter(|(_, known)| has_no_address(known));
     services_without_address.map(|(key, _)| key.clone()).collect()
 }
 
@@ -233,8 +233,8 @@ fn node_pool_uses(ipam: &IpamState) -> Vec<NodePoolUse> {
     let mut uses = Vec::new();
     for pool in ipam.pools.iter().flat_map(Pools::valid_named) {
         let Some(nodes) = &pool.node_pool else { continue };
-        let services = ipam.records.iter().filter_map(|(key, record)| {
-            let own = record.service.node_pool().filter(|it| pool.name() == Some(&it.pool))?;
+        let services = ipam.services.iter().filter_map(|(key, known)| {
+            let own = known.service.node_pool().filter(|it| pool.name() == Some(&it.pool))?;
             let (namespace, name) = key.clone().into();
             Some(Holder { namespace, name, ports: own.ports.clone() })
         });
@@ -246,9 +246,9 @@ fn node_pool_uses(ipam: &IpamState) -> Vec<NodePoolUse> {
 
 fn held_addresses(ipam: &IpamState) -> Vec<HeldAddress> {
     let mut holders: BTreeMap<Vip, Vec<Holder>> = BTreeMap::new();
-    for (key, record) in &ipam.records {
-        for vip in &record.held {
-            let ports = record.service.ports.clone();
+    for (key, known) in &ipam.services {
+        for vip in &known.held {
+            let ports = known.service.ports.clone();
             let (namespace, name) = key.clone().into();
             holders.entry(*vip).or_default().push(Holder { namespace, name, ports });
         }

@@ -94,7 +94,7 @@ impl ReadyConditions {
 
     /// Returns how long the problem of the Service `key` is not reported; `None` if it has none that may pass.
     fn waiting_time(&self, ipam: &IpamState, key: &ServiceKey) -> Option<Duration> {
-        if let Some(status) = node_status(ipam, &ipam.records.get(key)?.service) {
+        if let Some(status) = node_status(ipam, &ipam.services.get(key)?.service) {
             return status.ready?.problem().map(|_| NODE_TIMEOUT);
         }
         let (service, wanted) = self.wanted(ipam, key)?;
@@ -184,7 +184,7 @@ impl ReadyConditions {
         if ipam.plan.writes.contains_key(key) && !self.rejections.contains_key(key) {
             return None;
         }
-        let service = &ipam.records.get(key)?.service;
+        let service = &ipam.services.get(key)?.service;
         if let Some(status) = node_status(ipam, service) {
             return node_status_write(service, status);
         }
@@ -200,7 +200,7 @@ impl ReadyConditions {
     /// Returns the Warning for a Service that no node attends to. It does not depend on the right to write the status.
     #[must_use]
     pub fn warning(&self, ipam: &IpamState, key: &ServiceKey) -> Option<Problem> {
-        let ready = match node_status(ipam, &ipam.records.get(key)?.service) {
+        let ready = match node_status(ipam, &ipam.services.get(key)?.service) {
             Some(status) => status.ready.filter(|_| !self.is_waiting(key)),
             None => self.due(ipam, key)?.1,
         };
@@ -225,7 +225,7 @@ impl ReadyConditions {
 
     /// Returns `None` if the condition is left to others.
     fn wanted<'a>(&self, ipam: &'a IpamState, key: &ServiceKey) -> Option<(&'a Service, Wanted)> {
-        let service = &ipam.records.get(key)?.service;
+        let service = &ipam.services.get(key)?.service;
         let now = |ready| Some((service, Wanted { ready, waits_for_nodes: false }));
         let later = |ready| Some((service, Wanted { ready, waits_for_nodes: true }));
         let present = service.ready();

@@ -27,7 +27,7 @@ impl IpamState {
         let needs_fencing = |service: &&Service| {
             self.is_managed(service) && !service.deleting && !has_no_late_writes(service)
         };
-        let services = self.records.values().map(|record| &record.service);
+        let services = self.services.values().map(|known| &known.service);
         let keys: Vec<_> =
             services.filter(needs_fencing).map(|service| service.key.clone()).collect();
         for key in keys {
@@ -51,15 +51,15 @@ impl IpamState {
     /// Stops waiting for the fencing update of a Service that still had `version` after [`LATE_WRITE_TIMEOUT`].
     pub(crate) fn expire_fencing(&mut self, key: &ServiceKey, version: &ResourceVersion) {
         // Another version may be that of a late write, whose addresses the watch has yet to show.
-        if self.records.get(key).is_some_and(|record| record.service.version == *version) {
+        if self.services.get(key).is_some_and(|known| known.service.version == *version) {
             self.skip_fencing(key);
         }
     }
 
     /// Plans a fencing update of the Service.
     pub(crate) fn plan_fencing_update(&mut self, key: &ServiceKey) {
-        let Some(record) = self.records.get(key) else { return };
-        self.plan.writes.insert(key.clone(), Box::new(ServiceWrite::fence(&record.service)));
+        let Some(known) = self.services.get(key) else { return };
+        self.plan.writes.insert(key.clone(), Box::new(ServiceWrite::fence(&known.service)));
         self.changed.insert(key.clone());
     }
 
@@ -84,9 +84,9 @@ impl IpamState {
 
     /// Accepts addresses that appeared on the Service before its fencing update: another leader has assigned them.
     pub(crate) fn adopt_late_write(&mut self, key: &ServiceKey) {
-        let Some(record) = self.records.get_mut(key) else { return };
-        if record.service.is_managed {
-            accepted_vips(&record.service).into_iter().for_each(|vip| record.owned.insert(vip));
+        let Some(known) = self.services.get_mut(key) else { return };
+        if known.service.is_managed {
+            accepted_vips(&known.service).into_iter().for_each(|vip| known.owned.insert(vip));
         }
     }
 }

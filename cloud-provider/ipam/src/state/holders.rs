@@ -2,10 +2,10 @@
 
 use crate::state::cloud_needs::requests_nothing;
 use crate::state::free_addresses::Reserver;
+use crate::state::known_service::{annotated_vips, is_only_external, visible_vips};
 use crate::state::node_state::recorded_ports;
 use crate::state::port_ranges::PortRanges;
 use crate::state::request::{has_new_request, metallb_ips, recorded_request};
-use crate::state::service_record::{annotated_vips, is_only_external, visible_vips};
 use crate::state::sharing_keys::{SharingGroup, sharing_key};
 use crate::state::{IpamState, Isolation};
 use std::collections::BTreeSet;
@@ -46,14 +46,14 @@ impl IpamState {
     }
 
     pub(crate) fn set_held(&mut self, key: &ServiceKey, wanted: BTreeSet<Vip>) {
-        let Some(record) = self.records.get(key) else { return };
-        let held = &record.held;
+        let Some(known) = self.services.get(key) else { return };
+        let held = &known.held;
         let released: Vec<_> = held.iter().copied().filter(|vip| !wanted.contains(vip)).collect();
         let added: Vec<_> = wanted.iter().copied().filter(|vip| !held.contains(vip)).collect();
         let with_new_owner = Vec::from_iter(
-            released.iter().chain(&added).copied().filter(|vip| !is_only_external(record, *vip)),
+            released.iter().chain(&added).copied().filter(|vip| !is_only_external(known, *vip)),
         );
-        if let Some(group) = self.sharing_group(&record.service) {
+        if let Some(group) = self.sharing_group(&known.service) {
             for vip in &released {
                 self.sharing_keys.release(&group, *vip);
             }
@@ -64,10 +64,10 @@ impl IpamState {
         for vip in &released {
             self.remove_ports(key, *vip);
         }
-        if let Some(record) = self.records.get_mut(key) {
-            record.owned.retain(|vip| wanted.contains(vip));
-            record.never_reported.retain(|vip| wanted.contains(vip));
-            record.held = wanted.into_iter().collect();
+        if let Some(known) = self.services.get_mut(key) {
+            known.owned.retain(|vip| wanted.contains(vip));
+            known.never_reported.retain(|vip| wanted.contains(vip));
+            known.held = wanted.into_iter().collect();
         }
         for vip in &added {
             self.in_use.hold(*vip, key);
@@ -97,33 +97,30 @@ impl IpamState {
     /// Corrects what a new leader has read from the allocation record of the Service `key`. A refused Service keeps its last record,
     /// although another Service may have its address and port by now. As on the nodes, the one that is announced keeps the port.
     pub(crate) fn mark_lost_ports(&mut self, key: &ServiceKey) {
-        let Some(record) = self.records.get(key) else { return };
-        let service = &record.service;
+        let Some(known) = self.services.get(key) else { return };
+        let service = &known.service;
         // Nodes pass over such a Service, so their choice of another one proves nothing.
         if service.ignored {
             return;
         }
         let mut taken = BTreeSet::<ServicePort>::new();
-        for vip in record.owned.iter().filter(|vip| !service.has_in_status(**vip)) {
-            let holders = self.in_use.holders(*vip).filter_map(|key| self.records.get(key));
+        for vip in known.owned.iter().filter(|vip| !service.has_in_status(**vip)) {
+            let holders = self.in_use.holders(*vip).filter_map(|key| self.services.get(key));
             // Between two owners, the rule for conflicts decides.
             for rival in holders.filter(|other| !other.owned.contains(vip)) {
                 taken.extend(announced_ports(&rival.service, *vip));
             }
         }
-        if let Some(record) = self.records.get_mut(key) {
-            let lost = record.service.ports.iter().filter(|port| taken.contains(port));
-            record.new_ports.extend(lost);
+        if let Some(known) = self.services.get_mut(key) {
+            let lost = known.service.ports.iter().filter(|port| taken.contains(port));
+            known.new_ports.extend(lost);
         }
     }
 
     /// Replaces what the stored version of the Service `key` has in `spec.externalIPs` by `listed`.
     pub(crate) fn index_external_ips(&mut self, key: &ServiceKey, listed: &[Vip]) {
-        for vip in self
-            .records
-            .get(key)
-            .into_iter()
-            .flat_map(|record| &record.service.options.external_ips)
+        for vip in
+            self.services.get(key).into_iter().flat_map(|known| &known.service.options.external_ips)
         {
             let services = self.external_ips.entry(*vip).or_default();
             services.remove(key);
@@ -156,9 +153,9 @@ impl IpamState {
         if !self.waiting.has_sharing_groups() {
             return;
         }
-        let holders = self.in_use.holders(vip).filter_map(|key| self.records.get(key));
+        let holders = self.in_use.holders(vip).filter_map(|key| self.services.get(key));
         let groups: BTreeSet<_> =
-            holders.filter_map(|record| self.sharing_group(&record.service)).collect();
+            holders.filter_map(|known| self.sharing_group(&known.service)).collect();
         for group in groups {
             self.to_reconcile.extend(self.waiting.next_in_group(group));
         }
@@ -224,16 +221,16 @@ impl IpamState {
             return;
         }
         self.ports = wanted.then(PortRanges::default);
-        let keys: Vec<_> = self.records.keys().cloned().collect();
+        let keys: Vec<_> = self.services.keys().cloned().collect();
         keys.iter().for_each(|key| self.add_ports(key));
     }
 
     /// Marks the ports of a Service as in use on every address that it holds.
     pub(crate) fn add_ports(&mut self, key: &ServiceKey) {
-        let Some(record) = self.records.get(key) else { return };
+        let Some(known) = self.services.get(key) else { return };
         let Some(ports) = &mut self.ports else { return };
-        for vip in record.held.iter().filter(|vip| vip.family() == Family::V4) {
-            record
+        for vip in known.held.iter().filter(|vip| vip.family() == Family::V4) {
+            known
                 .service
                 .ports
                 .iter()
@@ -243,15 +240,15 @@ impl IpamState {
 
     /// Marks the ports of a Service as free on `vip`, except those that another holder uses, too.
     pub(crate) fn remove_ports(&mut self, key: &ServiceKey, vip: Vip) {
-        let Some(record) = self.records.get(key) else { return };
+        let Some(known) = self.services.get(key) else { return };
         let Some(ports) = self.ports.as_mut().filter(|_| vip.family() == Family::V4) else {
             return;
         };
         let others = || self.in_use.holders(vip).filter(|other| *other != key);
         let uses_port = |other: &ServiceKey, port: &ServicePort| {
-            self.records.get(other).is_some_and(|record| record.service.ports.contains(port))
+            self.services.get(other).is_some_and(|known| known.service.ports.contains(port))
         };
-        for port in &record.service.ports {
+        for port in &known.service.ports {
             if !others().any(|other| uses_port(other, port)) {
                 ports.remove(*port, number_from_address(vip.ip()));
             }
@@ -260,7 +257,7 @@ impl IpamState {
 
     /// Makes the Service `key` a member of `pool`, or of none.
     pub(crate) fn set_node_pool(&mut self, key: &ServiceKey, pool: Option<String>) {
-        let service = self.records.get(key).map(|record| &record.service);
+        let service = self.services.get(key).map(|known| &known.service);
         let mut ports: BTreeSet<_> =
             service.into_iter().flat_map(recorded_ports).copied().collect();
         // Its status is not ours to write.

@@ -4,8 +4,8 @@
 use crate::reconcile::reconcile;
 use crate::state::IpamState;
 use crate::state::event::Event;
+use crate::state::known_service::annotated_vips;
 use crate::state::plan::Plan;
-use crate::state::service_record::annotated_vips;
 use crate::state::service_write::{Edit, ServiceWrite};
 use std::collections::BTreeMap;
 use types::address::Family;

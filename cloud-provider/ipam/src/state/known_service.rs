@@ -15,7 +15,7 @@ use types::reason::Reason;
 
 /// A Service and the addresses that it holds.
 #[derive(Debug, Clone)]
-pub(crate) struct ServiceRecord {
+pub(crate) struct KnownService {
     /// The latest version from the watch.
     pub(crate) service: Service,
     /// All addresses that it blocks for other Services: those in its fields and those assigned by the plan.
@@ -54,7 +54,7 @@ pub(crate) enum Origin {
     AppliedAgain,
 }
 
-impl ServiceRecord {
+impl KnownService {
     /// Returns whether it was restored or copied with addresses that are not known to work here.
     pub(crate) fn is_unchecked_copy(&self) -> bool {
         self.origin != Origin::Here
@@ -240,10 +240,10 @@ pub(crate) fn visible_vips(service: &Service) -> BTreeSet<Vip> {
 }
 
 /// Returns whether the Service holds `vip` of `spec.externalIPs` only so that it is not chosen for another one.
-pub(crate) fn is_only_external(record: &ServiceRecord, vip: Vip) -> bool {
-    let service = &record.service;
+pub(crate) fn is_only_external(known: &KnownService, vip: Vip) -> bool {
+    let service = &known.service;
     service.options.external_ips.contains(&vip)
-        && !record.owned.contains(&vip)
+        && !known.owned.contains(&vip)
         && !service.has_in_status(vip)
         && !annotated_vips(service).contains(&vip)
 }
