@@ -6,13 +6,11 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;
 use serde_json::{Map, Value, json};
 use std::net::IpAddr;
-use types::allocation::served_mark;
 use types::annotations::{
     ALLOCATION, CLEANUP_FINALIZER, CLUSTER, CONTROL_PLANE_ADDRESS, EPOCH, FENCE, FIELD_MANAGER,
     LOADBALANCER_IPS, OWNED, PROBLEM, RENEWED, SUBNETS, VIP_HOST,
 };
 use types::kubernetes::{ObjectKey, Service};
-use types::limits::max_annotation_len;
 use types::ready::{Problem, Ready};
 use types::reason::Reason;
 
@@ -111,16 +109,13 @@ fn annotation_changes(object: &Value, service: &Service) -> Map<String, Value> {
     if present.get(LOADBALANCER_IPS).is_none() && service.has_spec_of_provider() {
         changes.insert(LOADBALANCER_IPS.to_owned(), json!(service.load_balancer_ip));
     }
-    if let Some(record) = &service.options.allocation_record
+    if let Some(mut record) = service.allocation_record()
+        && record.served_uid.as_ref() != Some(&service.uid)
         && !service.options.by_provider.annotation
         && !service.ingress.is_empty()
     {
-        let mark = served_mark(&service.uid);
-        if !record.contains(&mark)
-            && Some(record.len() + mark.len()) <= max_annotation_len(ALLOCATION)
-        {
-            changes.insert(ALLOCATION.to_owned(), json!(format!("{record}{mark}")));
-        }
+        record.served_uid = Some(service.uid.clone());
+        changes.extend(record.format().map(|text| (ALLOCATION.to_owned(), json!(text))));
     }
     // Without the statuses, the record decides between two Services with one address and port.
     let reason = service.ready().and_then(Ready::problem).and_then(Problem::known_reason);

@@ -5,6 +5,7 @@ use crate::address::{
     parse_address_sources,
 };
 use crate::allocation::AllocationOptions;
+use crate::allocation_record::AllocationRecord;
 use crate::bgp::service_annotations::ServiceBgpAttributes;
 use crate::dhcp::DhcpAnnotations;
 use crate::egress::{EgressOptions, EgressRequest};
@@ -319,9 +320,13 @@ impl Service {
     /// Tenants can write that annotation, so it counts only between Services whose status says nothing.
     #[must_use]
     pub fn has_in_allocation_record(&self, vip: Vip) -> bool {
-        let record = self.options.allocation_record.as_deref().unwrap_or_default();
-        let list = record.split(';').find_map(|part| part.strip_prefix("addresses="));
-        list.unwrap_or_default().split(',').any(|text| text.parse().ok() == Some(vip))
+        self.allocation_record().is_some_and(|record| record.has(vip))
+    }
+
+    /// Returns the record in that annotation, which may be for other addresses than the Service has.
+    #[must_use]
+    pub fn allocation_record(&self) -> Option<AllocationRecord> {
+        AllocationRecord::parse(self.options.allocation_record.as_deref()?)
     }
 
     /// Returns whether only the cloud provider has written the present address annotation.

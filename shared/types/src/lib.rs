@@ -2,6 +2,7 @@
 
 pub mod address;
 pub mod allocation;
+pub mod allocation_record;
 pub mod annotations;
 pub mod backoff;
 pub mod bgp;

@@ -395,5 +395,5 @@ fn is_announced(service: &Service) -> bool {
 }
 
 fn was_chosen_for_a_key(service: &Service) -> bool {
-    service.options.allocation_record.as_deref().is_some_and(|record| record.contains("key="))
+    service.allocation_record().is_some_and(|record| record.sharing_key.is_some())
 }

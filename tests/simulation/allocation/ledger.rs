@@ -157,9 +157,8 @@ impl Ledger {
 fn is_exchange(server: &Server, before: &Service, taking: &Taking<'_>, other: &Service) -> bool {
     let given_up = &annotated(before) - &annotated(taking.taker);
     let asks_for_given_up = |look: &Service| {
-        let record = look.options.allocation_record.as_deref().unwrap_or_default();
-        let is_edited =
-            !record.contains("spec=ignored") && !look.options.by_provider.load_balancer_ip;
+        let record = look.allocation_record().unwrap_or_default();
+        let is_edited = !record.ignores_spec && !look.options.by_provider.load_balancer_ip;
         let specified = addresses_in(look.load_balancer_ip.as_deref());
         is_edited
             && specified.intersection(&given_up).any(|vip| vip.family() == taking.vip.family())

@@ -13,7 +13,7 @@ use crate::decide::conflict::conflict_refusal_for;
 use crate::decide::decision::ServiceDecision;
 use crate::decide::service::interface_annotation_edit;
 use crate::state::IpamState;
-use crate::state::allocation_record::AllocationRecord;
+use crate::state::allocation_record::record_for_pool;
 use crate::state::cloud_needs::{Answer, CloudNeeds, Need, Release, requests_nothing};
 use crate::state::known_service::KnownService;
 use crate::state::refusal::Refusal;
@@ -69,7 +69,7 @@ fn decide_reservation(
                 write.copy_to_load_balancer_ip(service, &[AddressRequest::Vip(*vip)]);
                 write.interface = interface_annotation_edit(ipam, service);
                 write.pool = Some("Equinix Metal".to_owned());
-                let chosen = AllocationRecord::for_pool(service, &[AddressRequest::Vip(*vip)]);
+                let chosen = record_for_pool(service, &[AddressRequest::Vip(*vip)]);
                 write.record = chosen.format().map_or(Edit::Keep, Edit::Set);
                 ServiceDecision::Write(write, vec![AddressRequest::Vip(*vip)])
             }

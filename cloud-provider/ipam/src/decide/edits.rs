@@ -14,7 +14,7 @@ use crate::decide::unrequested::record_check;
 use crate::decide::wanted::{Request, read_request};
 use crate::state::IpamState;
 use crate::state::allocation_record::{
-    AllocationRecord, external_ips_hash, missing_family, spec_agrees,
+    confirmed_record, current_record, external_ips_hash, missing_family, spec_agrees,
 };
 use crate::state::fencing::has_no_late_writes;
 use crate::state::known_service::{KnownService, annotated_vips, requested_vips};
@@ -22,6 +22,7 @@ use crate::state::refusal::RefusalWithShortage;
 use crate::state::service_write::{Edit, ServiceWrite, has_finalizer};
 use crate::state::wait_queues::Shortage;
 use types::address::{AddressRequest, format_address_list};
+use types::allocation_record::AllocationRecord;
 use types::kubernetes::{FamilyPolicy, Service};
 
 /// Decides for a Service whose annotation is not blank and has no DNS name.
@@ -49,7 +50,7 @@ pub(crate) fn decide_with_annotation(
     }
     match add_missing_family(ipam, known, &wanted) {
         // An older version has left that family out, and an upgrade changes no address.
-        Ok(Some(_)) if AllocationRecord::confirmed(service).is_none() => {
+        Ok(Some(_)) if confirmed_record(service).is_none() => {
             wanted.omitted_family = missing_family(service, &wanted.addresses);
         }
         Ok(Some(Allocation { addresses, pool })) => {
@@ -114,7 +115,7 @@ pub(crate) fn second_family_shortage(ipam: &IpamState, known: &KnownService) -> 
     if known.service.family_policy != FamilyPolicy::PreferDualStack {
         return None;
     }
-    let current = AllocationRecord::current(&known.service)?;
+    let current = current_record(&known.service)?;
     add_missing_family(ipam, known, &current).err()?.shortage.map(|shortage| *shortage)
 }
 
@@ -124,7 +125,7 @@ fn has_outdated_spec(service: &Service, addresses: &[AddressRequest]) -> bool {
     if spec_agrees(spec, addresses) {
         return false;
     }
-    let former = AllocationRecord::current(service).or(AllocationRecord::stored(service));
+    let former = current_record(service).or(service.allocation_record());
     service.options.by_provider.load_balancer_ip
         || former.is_some_and(|former| spec_agrees(spec, &former.addresses))
 }

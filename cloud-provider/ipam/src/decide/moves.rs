@@ -8,7 +8,7 @@ use crate::decide::user_request::record_user_request;
 use crate::decide::wanted::has_fixed_address;
 use crate::state::IpamState;
 use crate::state::allocation_record::{
-    AllocationRecord, has_edited_annotation, missing_family, spec_agrees,
+    current_record, has_edited_annotation, missing_family, record_for_allocation, spec_agrees,
 };
 use crate::state::fencing::has_no_late_writes;
 use crate::state::known_service::{KnownService, requested_vips};
@@ -20,6 +20,7 @@ use crate::state::request::{
 };
 use crate::state::service_write::{Edit, ServiceWrite, has_finalizer};
 use types::address::{AddressRequest, format_address_list};
+use types::allocation_record::AllocationRecord;
 use types::kubernetes::Service;
 use types::pools::{Pools, pool_name};
 
@@ -54,8 +55,7 @@ pub(crate) fn move_to(
         let write = ServiceWrite::remove_addresses(service);
         return ServiceDecision::Write(write, Vec::new());
     }
-    let chosen =
-        AllocationRecord::for_allocation(service, &allocation.addresses, allocation.pool.is_some());
+    let chosen = record_for_allocation(service, &allocation.addresses, allocation.pool.is_some());
     let Allocation { addresses, pool } = allocation;
     if has_no_late_writes(service) {
         // The fence annotation tells the next leader that a write may be in flight.
@@ -140,7 +140,7 @@ pub(crate) fn add_records(
         chosen.omitted_family = None;
     }
     let has_record = service.options.allocation_record.is_some();
-    if has_record && AllocationRecord::stored(service).as_ref() != Some(&chosen) {
+    if has_record && service.allocation_record().as_ref() != Some(&chosen) {
         write.record = chosen.format().map_or(Edit::Remove, Edit::Set);
     }
     if !has_record && gets_first_record(known, write) {
@@ -191,7 +191,7 @@ fn allocated_from_edit(
     }
     let Some(recorded) = recorded else { return Edit::Keep };
     // Where nothing shows whether the annotation was edited, the pool has to confirm the record.
-    let is_disproved = AllocationRecord::current(service).is_none()
+    let is_disproved = current_record(service).is_none()
         && matches!(pools.named(recorded).or(pools.get(recorded)), Some(Ok(_)));
     if write.annotation != Edit::Keep || has_edited_annotation(service) || is_disproved {
         return Edit::Remove;

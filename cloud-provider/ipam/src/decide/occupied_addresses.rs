@@ -8,11 +8,12 @@ use crate::decide::decision::ServiceDecision;
 use crate::decide::moves::move_to;
 use crate::decide::user_request::unrequested_addresses;
 use crate::state::IpamState;
-use crate::state::allocation_record::{AllocationRecord, UserRequest};
+use crate::state::allocation_record::current_record;
 use crate::state::free_addresses::Reserver;
 use crate::state::known_service::KnownService;
 use crate::state::refusal::RefusalWithShortage;
 use types::address::{AddressRequest, Vip};
+use types::allocation_record::{AllocationRecord, UserRequest};
 
 /// Returns the write that replaces an occupied address; `None` if there is none, or no free one.
 pub(crate) fn decide_replacement(
@@ -69,7 +70,7 @@ pub(crate) fn occupied_address(
     if holders.any(|holder| holder.service.has_in_status(vip)) {
         return None;
     }
-    let current = AllocationRecord::current(service)?;
+    let current = current_record(service)?;
     if !current.is_from_pool || !current.addresses.contains(&AddressRequest::Vip(vip)) {
         return None;
     }

@@ -12,13 +12,16 @@ use crate::decide::requested::{check_requested, external_addresses, metallb_addr
 use crate::decide::tenants::lacks_tenant_pools;
 use crate::decide::unrequested::{decide_unrequested, record_check, record_removal_of_both_fields};
 use crate::decide::user_request::{is_blank, unrequested_addresses};
-use crate::state::allocation_record::{AllocationRecord, missing_family, spec_agrees};
+use crate::state::allocation_record::{
+    missing_family, record_for_allocation, record_for_request, spec_agrees,
+};
 use crate::state::known_service::{KnownService, requested_vips, visible_vips};
 use crate::state::pool_choice::pool_of;
 use crate::state::refusal::{Refusal, RefusalWithShortage};
 use crate::state::service_write::{Edit, ServiceWrite, has_provider_marks};
 use crate::state::{BeforePools, IpamState};
 use types::address::{AddressRequest, format_address_list};
+use types::allocation_record::AllocationRecord;
 use types::kubernetes::{FamilyPolicy, Service, ServiceType};
 use types::reason::Reason;
 
@@ -101,7 +104,7 @@ fn decide_addresses(
         return Ok(ServiceDecision::OnNodes(name.to_owned()));
     }
     let mut chosen = if specified.is_empty() {
-        AllocationRecord::for_allocation(service, &allocation.addresses, allocation.pool.is_some())
+        record_for_allocation(service, &allocation.addresses, allocation.pool.is_some())
     } else {
         record_for_spec(service, &allocation.addresses)
     };
@@ -282,10 +285,10 @@ const fn was_ours(service: &Service) -> bool {
 /// Returns the record for `addresses` that begin with those in `spec.loadBalancerIP`.
 fn record_for_spec(service: &Service, addresses: &[AddressRequest]) -> AllocationRecord {
     // If only the annotation was removed, the addresses were chosen as before.
-    match AllocationRecord::stored(service) {
+    match service.allocation_record() {
         Some(stored) if spec_agrees(service.load_balancer_ip.as_deref(), &stored.addresses) => {
             AllocationRecord { addresses: addresses.to_vec(), ..stored }
         }
-        _ => AllocationRecord::for_request(service, addresses),
+        _ => record_for_request(service, addresses),
     }
 }

@@ -5,7 +5,7 @@ use crate::decide::external_ips::unmet_external_ips;
 use crate::decide::requested::{check_metallb_addresses, external_addresses};
 use crate::state::IpamState;
 use crate::state::allocation_record::{
-    AllocationRecord, external_ips_hash, labels_hash, missing_family, sharing_key_hash, spec_agrees,
+    current_record, external_ips_hash, labels_hash, missing_family, sharing_key_hash, spec_agrees,
 };
 use crate::state::known_service::{KnownService, annotated_vips, requested_vips};
 use crate::state::pool_choice::{candidate_pools, key_of, unknown_pool_refusal};
@@ -13,6 +13,7 @@ use crate::state::request::{current_request, metallb_ips, pool_request};
 use crate::state::service_write::{Edit, ServiceWrite};
 use crate::state::sharing_keys::sharing_key;
 use types::address::{AddressRequest, Vip, format_address_list, parse_address_list};
+use types::allocation_record::AllocationRecord;
 use types::annotations::{LOADBALANCER_IPS, POOL};
 use types::kubernetes::{FamilyPolicy, Service};
 use types::pools::Pools;
@@ -48,7 +49,7 @@ pub(crate) fn unmet_request(
     if let Some(pools) = ipam.pools.as_ref().filter(|_| !addresses.is_empty()) {
         let chosen = match &write.record {
             Edit::Set(text) => AllocationRecord::parse(text),
-            Edit::Keep | Edit::Remove => AllocationRecord::current(service),
+            Edit::Keep | Edit::Remove => current_record(service),
         };
         let unmet_addresses = unmet_addresses(ipam, known, pools, addresses);
         causes.extend(unmet_addresses.or_else(|| unmet_pool(service, pools, addresses)));

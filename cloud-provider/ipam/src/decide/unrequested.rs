@@ -9,12 +9,12 @@ use crate::decide::moves::{move_target, move_to};
 use crate::decide::requested::check_requested;
 use crate::decide::user_request::{removed_request, unrequested_addresses};
 use crate::state::IpamState;
-use crate::state::allocation_record::{AllocationRecord, UserRequest};
 use crate::state::known_service::{KnownService, Origin, requested_vips};
 use crate::state::pool_choice::invalid_pool_refusal;
 use crate::state::refusal::{Refusal, RefusalWithShortage};
 use crate::state::service_write::ServiceWrite;
 use types::address::{AddressRequest, Family, Vip, format_address_list};
+use types::allocation_record::{AllocationRecord, UserRequest};
 use types::kubernetes::{Service, ServiceKey};
 use types::placement::place;
 use types::placement::settings::Modes;
@@ -132,7 +132,7 @@ pub(crate) fn holders_without_request(ipam: &IpamState, refused: &ServiceKey) ->
 }
 
 pub(crate) fn has_recorded_removal(service: &Service) -> bool {
-    AllocationRecord::stored(service).is_some_and(|stored| stored.request == UserRequest::Removed)
+    service.allocation_record().is_some_and(|stored| stored.request == UserRequest::Removed)
 }
 
 fn replaceable_addresses(ipam: &IpamState, known: &KnownService) -> Option<AllocationRecord> {

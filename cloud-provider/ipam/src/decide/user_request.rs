@@ -1,10 +1,11 @@
 //! Tells a user's request for an address from what the provider has written into the same two fields.
 
-use crate::state::allocation_record::{AllocationRecord, UserRequest, spec_agrees};
+use crate::state::allocation_record::{confirmed_record, spec_agrees};
 use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::request::metallb_ips;
 use crate::state::service_write::{Edit, ServiceWrite};
 use types::address::{AddressRequest, parse_address_list};
+use types::allocation_record::{AllocationRecord, UserRequest};
 use types::kubernetes::Service;
 
 /// Returns the record of a Service with addresses that no user asks for: it was restored or copied, or
@@ -14,9 +15,9 @@ pub(crate) fn unrequested_addresses(known: &KnownService) -> Option<AllocationRe
     let spec = service.load_balancer_ip.as_deref();
     // Without both fields, a Service is decided like a new one.
     let mut stored = if is_blank(service.loadbalancer_ips.as_deref()) && !is_blank(spec) {
-        AllocationRecord::stored(service)?
+        service.allocation_record()?
     } else {
-        AllocationRecord::confirmed(service)?
+        confirmed_record(service)?
     };
     if !spec_agrees(spec, &stored.addresses) {
         return None;
@@ -41,7 +42,7 @@ pub(crate) fn unrequested_addresses(known: &KnownService) -> Option<AllocationRe
 
 /// Returns the addresses that a user had asked for, for a Service that has lost both fields.
 pub(crate) fn removed_request(service: &Service) -> Option<Vec<AddressRequest>> {
-    let stored = AllocationRecord::stored(service)?;
+    let stored = service.allocation_record()?;
     let was_requested = !stored.is_from_pool || stored.request != UserRequest::Unrecorded;
     if !was_requested || is_in_another_field(service, &stored.addresses) {
         return None;

@@ -2,12 +2,15 @@
 
 use crate::decide::allocate::{AddressField, parse_requested_addresses};
 use crate::decide::external_ips::{counting_addresses, has_edited_external_ips};
-use crate::state::allocation_record::{AllocationRecord, spec_agrees};
+use crate::state::allocation_record::{
+    confirmed_record, current_record, record_for_request, spec_agrees,
+};
 use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::pool_choice::{pool_of, requested_pool};
 use crate::state::refusal::Refusal;
 use crate::state::request::metallb_ips;
 use types::address::{AddressRequest, Vip};
+use types::allocation_record::AllocationRecord;
 use types::kubernetes::Service;
 use types::pools::Pools;
 use types::reason::Reason;
@@ -22,11 +25,11 @@ pub(crate) struct Request {
 }
 
 pub(crate) fn read_request(service: &Service) -> Result<Request, Refusal> {
-    let Some(mut wanted) = AllocationRecord::confirmed(service) else {
+    let Some(mut wanted) = confirmed_record(service) else {
         // The user has edited the annotation, or nothing shows which field was edited.
-        let as_requested = AllocationRecord::for_request(service, &parse_annotation(service)?);
+        let as_requested = record_for_request(service, &parse_annotation(service)?);
         return Ok(Request {
-            wanted: AllocationRecord::current(service).unwrap_or(as_requested),
+            wanted: current_record(service).unwrap_or(as_requested),
             is_final: true,
         });
     };

@@ -1,14 +1,14 @@
 //! What the provider remembers of one Service, beside its latest version.
 
 use crate::state::allocation_record::{
-    AllocationRecord, UserRequest, accepted_vips, external_ips_hash, has_edited_annotation,
+    accepted_vips, confirmed_record, external_ips_hash, has_edited_annotation,
 };
 use crate::state::request::{NO_REQUEST, current_request, has_new_request, recorded_request};
 use crate::state::service_write::has_provider_marks;
 use crate::state::sorted_vec_set::SortedVecSet;
 use std::collections::BTreeSet;
 use types::address::{AddressRequest, Vip};
-use types::allocation::served_mark;
+use types::allocation_record::UserRequest;
 use types::kubernetes::{Service, ServicePort, ServiceType};
 use types::ready::{Problem, Ready};
 use types::reason::Reason;
@@ -58,7 +58,7 @@ impl KnownService {
     /// Returns whether it was restored or copied with addresses that are not known to work here.
     pub(crate) fn is_unchecked_copy(&self) -> bool {
         self.origin != Origin::Here
-            || AllocationRecord::confirmed(&self.service)
+            || confirmed_record(&self.service)
                 .is_some_and(|record| record.awaits_check && record.request != UserRequest::Removed)
     }
 
@@ -81,11 +81,8 @@ impl KnownService {
         let was_served = !service.options.by_provider.is_empty()
             || !service.ingress.is_empty()
             || service.pool_record().is_some()
-            || service
-                .options
-                .allocation_record
-                .as_ref()
-                .is_some_and(|text| text.contains(&served_mark(&service.uid)))
+            || service.allocation_record().and_then(|record| record.served_uid).as_ref()
+                == Some(&service.uid)
             || service.ready().is_some_and(may_have_been_announced);
         let is_copy = has_unrequested_addresses(&service) && (services_synced || !was_served);
         if service.is_managed && !services_synced && !is_copy {
@@ -250,7 +247,7 @@ pub(crate) fn is_only_external(known: &KnownService, vip: Vip) -> bool {
 
 /// Returns whether the record says that no user asks for the addresses.
 fn has_unrequested_addresses(service: &Service) -> bool {
-    AllocationRecord::confirmed(service).is_some_and(|record| match record.request {
+    confirmed_record(service).is_some_and(|record| match record.request {
         UserRequest::Unrecorded => record.is_from_pool,
         UserRequest::Present => false,
         UserRequest::Removed => true,

@@ -149,7 +149,7 @@ fn copy_is_checked_although_the_nodes_write_first_or_it_is_applied_again() {
 
 #[test]
 fn pinned_address_and_one_that_was_served_before_a_cleanup_are_not_replaced() {
-    for part in [";request=present".to_owned(), types::allocation::served_mark("uid-1")] {
+    for part in [";request=present", ";served=uid-1"] {
         let mut saved = backup(&mut IpamFixture::with_pools(POOLS), service("shop", "web"));
         saved.options.allocation_record =
             Some(format!("addresses=10.0.0.1;from=pool{part}").into());

@@ -1,6 +1,5 @@
 //! Edits have one result, whether a provider saw them or the next one only finds the edited Services.
 
-use crate::state::allocation_record::AllocationRecord;
 use crate::state::plan::Plan;
 use crate::state::request::allocated_from;
 use crate::tests::cluster::{
@@ -381,11 +380,7 @@ fn name_of_the_pool_follows_the_address() {
 }
 
 #[test]
-fn record_has_a_fixed_format_and_is_left_out_where_it_would_be_too_long() {
-    let all =
-        "addresses=192.0.2.7;from=pool;without=IPv6;spec=ignored;key=1f3a09c2;labels=07b0e4d1";
-    let record = AllocationRecord::parse(&format!("{all};later=1")).unwrap();
-    assert_eq!(record.format().as_deref(), Some(all));
+fn record_is_left_out_where_it_would_be_too_long() {
     let long: Vec<_> = (10..42).map(|n| format!("2001:db8:aaaa:bbbb:cccc:dddd:eeee:{n}")).collect();
     let fixture = served(BOTH, &[annotated("shop", "web", &long.join(","))]);
     assert_eq!(fixture.service(&key("web")).options.allocation_record, None);
