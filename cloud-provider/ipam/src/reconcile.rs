@@ -12,9 +12,10 @@ use crate::decide::pool_marks::pool_mark_edit;
 use crate::decide::refused_addresses::refused_addresses_edit;
 use crate::decide::service::decide_for_service;
 use crate::decide::unmet_requests::unmet_request;
-use crate::decide::unrequested::{has_open_check, has_recorded_removal, holders_without_request};
+use crate::decide::unrequested::{
+    awaits_check, has_open_check, has_recorded_removal, holders_without_request,
+};
 use crate::decide::unsafe_external_ips::unsafe_external_ips;
-use crate::decide::user_request::unrequested_addresses;
 use crate::state::IpamState;
 use crate::state::allocation_record::missing_family;
 use crate::state::free_addresses::Reserver;
@@ -153,7 +154,7 @@ fn requeue_dependent_on_pools(ipam: &mut IpamState) {
             || !service.options.external_ips.is_empty()
             || missing_family(service, &addresses).is_some()
             || occupied_address(ipam, known).is_some()
-            || unrequested_addresses(known).is_some_and(|current| current.awaits_check)
+            || awaits_check(&known.origin())
             || pool_mark_edit(ipam, service) != Edit::Keep
             || has_outdated_pool_record(ipam, service, &addresses)
         {

@@ -1,5 +1,6 @@
 //! The state of address management: the known Services, pools and addresses in use, and the current plan.
 
+pub(crate) mod address_origin;
 pub(crate) mod allocation_record;
 pub(crate) mod cloud_needs;
 pub mod event;

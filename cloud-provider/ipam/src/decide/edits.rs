@@ -10,12 +10,11 @@ use crate::decide::moves::{add_records, decide_move};
 use crate::decide::occupied_addresses::decide_replacement;
 use crate::decide::outside_pool::may_have_left_pool;
 use crate::decide::requested::check_requested;
-use crate::decide::unrequested::record_check;
+use crate::decide::unrequested::note_check;
 use crate::decide::wanted::{Request, read_request};
 use crate::state::IpamState;
-use crate::state::allocation_record::{
-    confirmed_record, current_record, external_ips_hash, missing_family, spec_agrees,
-};
+use crate::state::address_origin::{AddressOrigin, accepted_record};
+use crate::state::allocation_record::{external_ips_hash, missing_family, spec_agrees};
 use crate::state::fencing::has_no_late_writes;
 use crate::state::known_service::{KnownService, annotated_vips, requested_vips};
 use crate::state::refusal::RefusalWithShortage;
@@ -31,7 +30,7 @@ pub(crate) fn decide_with_annotation(
     known: &KnownService,
 ) -> Result<ServiceDecision, RefusalWithShortage> {
     let service = &known.service;
-    let Request { mut wanted, is_final } = read_request(service)?;
+    let Request { mut wanted, is_final } = read_request(known)?;
     if !is_final && let Some(decision) = decide_move(ipam, known, &wanted.addresses)? {
         return Ok(decision);
     }
@@ -39,7 +38,7 @@ pub(crate) fn decide_with_annotation(
         return Ok(decision);
     }
     check_requested(ipam, known, &wanted.addresses)?;
-    // Record the current `spec.externalIPs`. An edit of it that has not moved the Service now must not move
+    // Note the current `spec.externalIPs`. An edit of it that has not moved the Service now must not move
     // it later, as after an edit of the pools.
     wanted.external_ips = external_ips_hash(service);
     let mut write = ServiceWrite::adopt(service);
@@ -50,7 +49,9 @@ pub(crate) fn decide_with_annotation(
     }
     match add_missing_family(ipam, known, &wanted) {
         // An older version has left that family out, and an upgrade changes no address.
-        Ok(Some(_)) if confirmed_record(service).is_none() => {
+        Ok(Some(_))
+            if matches!(known.origin(), AddressOrigin::New | AddressOrigin::OlderVersion(_)) =>
+        {
             wanted.omitted_family = missing_family(service, &wanted.addresses);
         }
         Ok(Some(Allocation { addresses, pool })) => {
@@ -72,7 +73,7 @@ pub(crate) fn decide_with_annotation(
     if service.requested_addresses().as_ref() != Ok(&addresses) {
         write.annotation = Edit::Set(format_address_list(&addresses));
     }
-    record_check(ipam, known, &mut wanted);
+    note_check(ipam, known, &mut wanted);
     add_records(ipam, &mut write, known, wanted);
     if !write.is_needed() {
         return Ok(ServiceDecision::UpToDate(addresses));
@@ -115,7 +116,7 @@ pub(crate) fn second_family_shortage(ipam: &IpamState, known: &KnownService) -> 
     if known.service.family_policy != FamilyPolicy::PreferDualStack {
         return None;
     }
-    let current = current_record(&known.service)?;
+    let current = accepted_record(&known.service)?;
     add_missing_family(ipam, known, &current).err()?.shortage.map(|shortage| *shortage)
 }
 
@@ -125,7 +126,7 @@ fn has_outdated_spec(service: &Service, addresses: &[AddressRequest]) -> bool {
     if spec_agrees(spec, addresses) {
         return false;
     }
-    let former = current_record(service).or(service.allocation_record());
+    let former = accepted_record(service).or(service.allocation_record());
     service.options.by_provider.load_balancer_ip
         || former.is_some_and(|former| spec_agrees(spec, &former.addresses))
 }

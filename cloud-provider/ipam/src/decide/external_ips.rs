@@ -5,7 +5,8 @@
 //! pool that admits the Service, and only when an address is chosen or the field is edited.
 
 use crate::decide::admission::fault_that_may_hide;
-use crate::state::allocation_record::{current_record, external_ips_hash};
+use crate::state::address_origin::accepted_record;
+use crate::state::allocation_record::external_ips_hash;
 use crate::state::pool_choice::{invalid_pool_refusal, requested_pool};
 use crate::state::refusal::Refusal;
 use types::address::{AddressRequest, format_address_list};
@@ -18,7 +19,7 @@ pub(crate) const FIELD: &str = "spec.externalIPs";
 /// Returns whether the field was edited since the provider has chosen the addresses. Services of 0.4.0
 /// have no record of it, so the upgrade moves none.
 pub(crate) fn has_edited_external_ips(service: &Service) -> bool {
-    current_record(service).is_some_and(|current| {
+    accepted_record(service).is_some_and(|current| {
         (current.is_from_pool || current.is_external)
             && current.external_ips != external_ips_hash(service)
     })

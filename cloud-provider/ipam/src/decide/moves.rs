@@ -4,12 +4,11 @@ use crate::decide::allocate::{Allocation, allocate_from_any_pool};
 use crate::decide::decision::ServiceDecision;
 use crate::decide::external_ips::has_edited_external_ips;
 use crate::decide::requested::{external_addresses, metallb_addresses};
-use crate::decide::user_request::record_user_request;
+use crate::decide::user_request::note_user_request;
 use crate::decide::wanted::has_fixed_address;
 use crate::state::IpamState;
-use crate::state::allocation_record::{
-    current_record, has_edited_annotation, missing_family, record_for_allocation, spec_agrees,
-};
+use crate::state::address_origin::{accepted_record, has_edited_annotation};
+use crate::state::allocation_record::{missing_family, record_for_allocation, spec_agrees};
 use crate::state::fencing::has_no_late_writes;
 use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::pool_choice::{pool_of, requested_pool};
@@ -135,7 +134,7 @@ pub(crate) fn add_records(
 ) {
     let service = &known.service;
     chosen.ignores_spec = !spec_agrees(write.resulting_spec(service), &chosen.addresses);
-    record_user_request(service, write, &mut chosen);
+    note_user_request(service, write, &mut chosen);
     if chosen.omitted_family != missing_family(service, &chosen.addresses) {
         chosen.omitted_family = None;
     }
@@ -191,7 +190,7 @@ fn allocated_from_edit(
     }
     let Some(recorded) = recorded else { return Edit::Keep };
     // Where nothing shows whether the annotation was edited, the pool has to confirm the record.
-    let is_disproved = current_record(service).is_none()
+    let is_disproved = accepted_record(service).is_none()
         && matches!(pools.named(recorded).or(pools.get(recorded)), Some(Ok(_)));
     if write.annotation != Edit::Keep || has_edited_annotation(service) || is_disproved {
         return Edit::Remove;

@@ -6,14 +6,14 @@
 use crate::decide::allocate::{Allocation, allocate};
 use crate::decide::decision::ServiceDecision;
 use crate::decide::moves::move_to;
-use crate::decide::user_request::unrequested_addresses;
+use crate::decide::unrequested::awaits_check;
 use crate::state::IpamState;
-use crate::state::allocation_record::current_record;
+use crate::state::address_origin::{AddressOrigin, accepted_record};
 use crate::state::free_addresses::Reserver;
 use crate::state::known_service::KnownService;
 use crate::state::refusal::RefusalWithShortage;
 use types::address::{AddressRequest, Vip};
-use types::allocation_record::{AllocationRecord, UserRequest};
+use types::allocation_record::AllocationRecord;
 
 /// Returns the write that replaces an occupied address; `None` if there is none, or no free one.
 pub(crate) fn decide_replacement(
@@ -54,13 +54,13 @@ pub(crate) fn occupied_address(
 ) -> Option<(Vip, AllocationRecord)> {
     let service = &known.service;
     let vip = service.ready()?.occupied_address()?;
-    if let Some(current) = unrequested_addresses(known)
-        && current.request == UserRequest::Removed
-        && current.awaits_check
-        && current.addresses.contains(&AddressRequest::Vip(vip))
+    let origin = known.origin();
+    if awaits_check(&origin)
+        && let AddressOrigin::RequestRemoved(record) = origin
+        && record.has(vip)
         && ipam.cloud.is_none()
     {
-        return Some((vip, current));
+        return Some((vip, record));
     }
     if !known.never_reported.contains(&vip) || service.options.applied.annotation {
         return None;
@@ -70,8 +70,8 @@ pub(crate) fn occupied_address(
     if holders.any(|holder| holder.service.has_in_status(vip)) {
         return None;
     }
-    let current = current_record(service)?;
-    if !current.is_from_pool || !current.addresses.contains(&AddressRequest::Vip(vip)) {
+    let current = accepted_record(service)?;
+    if !current.is_from_pool || !current.has(vip) {
         return None;
     }
     Some((vip, current))

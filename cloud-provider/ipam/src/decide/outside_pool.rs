@@ -2,7 +2,7 @@
 //! edit of the pools or of their labels.
 
 use crate::state::IpamState;
-use crate::state::allocation_record::current_record;
+use crate::state::address_origin::accepted_record;
 use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::pool_choice::pool_of;
 use crate::state::request::allocated_from;
@@ -63,7 +63,7 @@ fn was_in_pool(ipam: &IpamState, service: &Service, vip: Vip, pools: &Pools) -> 
     if pools.named_covering(vip).is_some() || was_announced {
         return true;
     }
-    let Some(current) = current_record(service) else { return false };
+    let Some(current) = accepted_record(service) else { return false };
     // Without a pool, the provider has the address from the cloud.
     if current.is_from_pool && ipam.cloud.is_none() {
         return true;

@@ -10,8 +10,8 @@ use crate::decide::moves::{add_records, request_to_move_from};
 use crate::decide::node_pools::present_node_pool;
 use crate::decide::requested::{check_requested, external_addresses, metallb_addresses};
 use crate::decide::tenants::lacks_tenant_pools;
-use crate::decide::unrequested::{decide_unrequested, record_check, record_removal_of_both_fields};
-use crate::decide::user_request::{is_blank, unrequested_addresses};
+use crate::decide::unrequested::{decide_unrequested, note_check, note_removal_of_both_fields};
+use crate::state::address_origin::{AddressOrigin, is_blank};
 use crate::state::allocation_record::{
     missing_family, record_for_allocation, record_for_request, spec_agrees,
 };
@@ -82,8 +82,8 @@ fn decide_addresses(
     let spec = service.load_balancer_ip.as_deref().unwrap_or_default();
     let mut specified = parse_requested_addresses(service, spec, AddressField::Spec)?;
     // The provider's copy in the spec has only the first address of a removed annotation.
-    if let Some(current) = unrequested_addresses(known) {
-        specified = current.addresses;
+    if let AddressOrigin::RequestRemoved(record) | AddressOrigin::Copied(record) = known.origin() {
+        specified = record.addresses;
         specified
             .retain(|it| service.families.is_empty() || service.families.contains(&it.family()));
         // An address that only the record still names may have gone to another Service.
@@ -108,7 +108,7 @@ fn decide_addresses(
     } else {
         record_for_spec(service, &allocation.addresses)
     };
-    record_check(ipam, known, &mut chosen);
+    note_check(ipam, known, &mut chosen);
     // If `spec.externalIPs` was edited with a replacement, the Service moves with the next write.
     if chosen.is_from_pool {
         chosen.external_ips = known.external_ips_before_replacement.unwrap_or(chosen.external_ips);
@@ -120,7 +120,7 @@ fn decide_addresses(
         write.copy_to_load_balancer_ip(service, &addresses);
         write.interface = interface_annotation_edit(ipam, service);
         if ipam.cloud.is_none() {
-            record_removal_of_both_fields(service, &mut write, &mut chosen);
+            note_removal_of_both_fields(service, &mut write, &mut chosen);
         }
     }
     add_records(ipam, &mut write, known, chosen);

@@ -4,8 +4,9 @@ use crate::decide::decision::ServiceDecision;
 use crate::decide::external_ips::unmet_external_ips;
 use crate::decide::requested::{check_metallb_addresses, external_addresses};
 use crate::state::IpamState;
+use crate::state::address_origin::accepted_record;
 use crate::state::allocation_record::{
-    current_record, external_ips_hash, labels_hash, missing_family, sharing_key_hash, spec_agrees,
+    external_ips_hash, labels_hash, missing_family, sharing_key_hash, spec_agrees,
 };
 use crate::state::known_service::{KnownService, annotated_vips, requested_vips};
 use crate::state::pool_choice::{candidate_pools, key_of, unknown_pool_refusal};
@@ -49,7 +50,7 @@ pub(crate) fn unmet_request(
     if let Some(pools) = ipam.pools.as_ref().filter(|_| !addresses.is_empty()) {
         let chosen = match &write.record {
             Edit::Set(text) => AllocationRecord::parse(text),
-            Edit::Keep | Edit::Remove => current_record(service),
+            Edit::Keep | Edit::Remove => accepted_record(service),
         };
         let unmet_addresses = unmet_addresses(ipam, known, pools, addresses);
         causes.extend(unmet_addresses.or_else(|| unmet_pool(service, pools, addresses)));

@@ -7,9 +7,10 @@ use crate::decide::conflict::port_overlaps;
 use crate::decide::decision::ServiceDecision;
 use crate::decide::moves::{move_target, move_to};
 use crate::decide::requested::check_requested;
-use crate::decide::user_request::{removed_request, unrequested_addresses};
+use crate::decide::user_request::removed_request;
 use crate::state::IpamState;
-use crate::state::known_service::{KnownService, Origin, requested_vips};
+use crate::state::address_origin::{AddressOrigin, Arrival};
+use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::pool_choice::invalid_pool_refusal;
 use crate::state::refusal::{Refusal, RefusalWithShortage};
 use crate::state::service_write::ServiceWrite;
@@ -38,21 +39,22 @@ pub(crate) fn decide_unrequested(
     ipam: &IpamState,
     known: &KnownService,
 ) -> Result<Option<ServiceDecision>, RefusalWithShortage> {
-    let Some(current) = replaceable_addresses(ipam, known) else { return Ok(None) };
+    let origin = origin_for_check(ipam, known);
+    let (record, history) = match &origin {
+        AddressOrigin::RequestRemoved(record) => (record, "its request was removed"),
+        AddressOrigin::Copied(record) => (record, "it is from a backup or a copy"),
+        _ => return Ok(None),
+    };
     let Some(pools) = &ipam.pools else { return Ok(Some(ServiceDecision::PoolsUnknown)) };
-    let Verdict::Fails(cause) = check(ipam, known, pools, &current)? else { return Ok(None) };
-    let allocation = match move_target(ipam, known, pools, &current.addresses)? {
+    let Verdict::Fails(cause) = check(ipam, known, pools, &origin)? else { return Ok(None) };
+    let allocation = match move_target(ipam, known, pools, &record.addresses)? {
         Some(requested) => requested,
         None => allocate_from_any_pool(ipam, known, pools)?,
     };
-    let old = format_address_list(&current.addresses);
+    let old = format_address_list(&record.addresses);
     let new = match allocation.node_pool() {
         Some(_) => "the addresses of nodes".to_owned(),
         None => format_address_list(&allocation.addresses),
-    };
-    let history = match current.request {
-        UserRequest::Removed => "its request was removed",
-        UserRequest::Unrecorded | UserRequest::Present => "it is from a backup or a copy",
     };
     let mut decision = move_to(ipam, known, allocation);
     // A pool for DHCP gives 0.0.0.0 again.
@@ -65,9 +67,9 @@ pub(crate) fn decide_unrequested(
     Ok(Some(decision))
 }
 
-/// Records that a Service without both fields has lost its request, or warns if it does not get the same
+/// Notes that a Service without both fields has lost its request, or warns if it does not get the same
 /// addresses again. Leaving neither field is how users ask for an address of the pool.
-pub(crate) fn record_removal_of_both_fields(
+pub(crate) fn note_removal_of_both_fields(
     service: &Service,
     write: &mut ServiceWrite,
     chosen: &mut AllocationRecord,
@@ -93,29 +95,41 @@ fn replacement_warning(old: &str, new: &str, cause: &str) -> String {
 
 /// Notes in the record of addresses that a Service keeps whether no user asks for them, and whether
 /// their check is still open.
-pub(crate) fn record_check(ipam: &IpamState, known: &KnownService, kept: &mut AllocationRecord) {
+pub(crate) fn note_check(ipam: &IpamState, known: &KnownService, kept: &mut AllocationRecord) {
     // The next apply of an exported Service would undo the change.
-    if known.service.options.applied.record && known.origin != Origin::Here {
+    if known.service.options.applied.record && known.arrival != Arrival::Here {
         return;
     }
-    let Some(current) = replaceable_addresses(ipam, known) else {
-        kept.awaits_check = false;
-        if kept.request == UserRequest::Removed {
-            kept.request = UserRequest::Present;
+    match origin_for_check(ipam, known) {
+        AddressOrigin::RequestRemoved(record) => {
+            kept.is_from_pool = record.is_from_pool;
+            kept.request = UserRequest::Removed;
         }
-        return;
-    };
-    kept.is_from_pool = current.is_from_pool;
-    kept.request = current.request;
+        AddressOrigin::Copied(_) => {
+            kept.is_from_pool = true;
+            kept.request = UserRequest::Unrecorded;
+        }
+        _ if kept.request == UserRequest::Removed => kept.request = UserRequest::Present,
+        _ => {}
+    }
     kept.awaits_check = has_open_check(ipam, known);
 }
 
 /// Returns whether a Service has addresses that no user asks for, and that are not known to work.
 pub(crate) fn has_open_check(ipam: &IpamState, known: &KnownService) -> bool {
-    let (Some(current), Some(pools)) = (replaceable_addresses(ipam, known), &ipam.pools) else {
-        return false;
-    };
-    check(ipam, known, pools, &current) != Ok(Verdict::Works)
+    let Some(pools) = &ipam.pools else { return false };
+    check(ipam, known, pools, &origin_for_check(ipam, known)) != Ok(Verdict::Works)
+}
+
+/// Returns whether addresses of this `origin` have not passed their check yet.
+pub(crate) fn awaits_check(origin: &AddressOrigin) -> bool {
+    match origin {
+        AddressOrigin::RequestRemoved(record) => {
+            record.awaits_check || record.request == UserRequest::Present
+        }
+        AddressOrigin::Copied(_) => true,
+        _ => false,
+    }
 }
 
 /// Returns the Services that may have to give an address to the one that was just refused.
@@ -132,51 +146,55 @@ pub(crate) fn holders_without_request(ipam: &IpamState, refused: &ServiceKey) ->
 }
 
 pub(crate) fn has_recorded_removal(service: &Service) -> bool {
-    service.allocation_record().is_some_and(|stored| stored.request == UserRequest::Removed)
+    service.allocation_record().is_some_and(|record| record.request == UserRequest::Removed)
 }
 
-fn replaceable_addresses(ipam: &IpamState, known: &KnownService) -> Option<AllocationRecord> {
-    // A reservation at a cloud is in no pool, and a new one costs money.
-    if ipam.cloud.is_some() {
-        return None;
-    }
-    unrequested_addresses(known)
+/// A reservation at a cloud is in no pool, and a new one costs money. So no address is checked there.
+fn origin_for_check(ipam: &IpamState, known: &KnownService) -> AddressOrigin {
+    if ipam.cloud.is_some() { AddressOrigin::New } else { known.origin() }
 }
 
 fn check(
     ipam: &IpamState,
     known: &KnownService,
     pools: &Pools,
-    current: &AllocationRecord,
+    origin: &AddressOrigin,
 ) -> Result<Verdict, Refusal> {
     let service = &known.service;
-    let is_removed = current.request == UserRequest::Removed;
-    let mut addresses = current.addresses.clone();
+    let (record, is_copy) = match origin {
+        AddressOrigin::RequestRemoved(record) => (record, false),
+        AddressOrigin::Copied(record) => (record, true),
+        _ => return Ok(Verdict::Works),
+    };
+    let mut addresses = record.addresses.clone();
     addresses.retain(|it| service.families.is_empty() || service.families.contains(&it.family()));
-    let vips = Vec::from_iter(requested_vips(&addresses));
-    // The removal is recorded first, so that it does not matter which of the two Services is decided first.
-    if is_removed
-        && has_recorded_removal(service)
-        && let Some(other) = vips.iter().find_map(|vip| requester_of(ipam, service, *vip))
+    // The removal is written first, so that it does not matter which of the two Services is decided first.
+    if !is_copy
+        && record.request == UserRequest::Removed
+        && let Some(other) =
+            requested_vips(&addresses).find_map(|vip| requester_of(ipam, service, vip))
     {
         return Ok(Verdict::Fails(format!("the Service {other} asks for it")));
     }
     // The manifest of a copy may have the annotation, which then does not follow the families.
-    if addresses.is_empty() || (!is_removed && addresses != current.addresses) {
+    if addresses.is_empty() || (is_copy && addresses != record.addresses) {
         return Ok(Verdict::Fails("the Service lacks its address family".to_owned()));
     }
-    if !current.awaits_check {
+    if !awaits_check(origin) {
         return Ok(Verdict::Works);
     }
     let mut verdict = Verdict::Works;
     for address in &addresses {
-        verdict = verdict.max(match *address {
-            AddressRequest::Vip(vip) => check_vip(ipam, known, pools, vip, is_removed)?,
+        verdict = verdict.max(match (*address, is_copy) {
+            (AddressRequest::Vip(vip), true) => check_copied_vip(ipam, known, pools, vip)?,
+            (AddressRequest::Vip(vip), false) => {
+                check_formerly_requested_vip(ipam, service, pools, vip)?
+            }
             // A copy has had no time to ask for its lease.
-            AddressRequest::Dhcp(family) if is_removed && !has_lease(service, family) => {
+            (AddressRequest::Dhcp(family), false) if !has_lease(service, family) => {
                 Verdict::Fails("no DHCP server has answered".to_owned())
             }
-            AddressRequest::Dhcp(_) => Verdict::Works,
+            (AddressRequest::Dhcp(_), _) => Verdict::Works,
         });
     }
     // A port that is added while the check is open is refused like that of any other Service.
@@ -188,34 +206,53 @@ fn check(
     Ok(verdict)
 }
 
-fn check_vip(
+fn check_formerly_requested_vip(
+    ipam: &IpamState,
+    service: &Service,
+    pools: &Pools,
+    vip: Vip,
+) -> Result<Verdict, Refusal> {
+    let is_admitted = is_in_pool_for(pools, service, vip)?;
+    if service.ready().and_then(Ready::occupied_address) == Some(vip) {
+        return Ok(Verdict::Fails("another host answers for it".to_owned()));
+    }
+    if !is_admitted {
+        return Ok(verdict_outside_pools(ipam, service, vip));
+    }
+    // Another address of the pool would be on the same network, but this one may be occupied.
+    Ok(if service.has_in_status(vip) { Verdict::Works } else { Verdict::Unknown })
+}
+
+fn check_copied_vip(
     ipam: &IpamState,
     known: &KnownService,
     pools: &Pools,
     vip: Vip,
-    is_removed: bool,
 ) -> Result<Verdict, Refusal> {
     let service = &known.service;
-    let is_admitted = pools.admits_address(service, vip);
-    // A typing error in the ConfigMap must not change an address.
-    if is_admitted.is_none()
-        && let Some(error) = fault_that_may_hide(pools, service, vip)
-    {
-        return Err(invalid_pool_refusal(error));
-    }
-    // For a copy, that host may be a node of the old cluster, which is about to be shut down.
-    if is_removed && service.ready().and_then(Ready::occupied_address) == Some(vip) {
-        return Ok(Verdict::Fails("another host answers for it".to_owned()));
-    }
     // Another address of the pool would be on the same network. GitOps would undo a second replacement.
-    if is_admitted == Some(true) || known.origin == Origin::AppliedAgain {
-        let may_be_occupied = is_removed && !service.has_in_status(vip);
-        return Ok(if may_be_occupied { Verdict::Unknown } else { Verdict::Works });
+    if is_in_pool_for(pools, service, vip)? || known.arrival == Arrival::AppliedAgain {
+        return Ok(Verdict::Works);
     }
+    Ok(verdict_outside_pools(ipam, service, vip))
+}
+
+/// Refuses while an invalid pool may be meant to have `vip`: a typing error must not change an address.
+fn is_in_pool_for(pools: &Pools, service: &Service, vip: Vip) -> Result<bool, Refusal> {
+    match pools.admits_address(service, vip) {
+        Some(is_admitted) => Ok(is_admitted),
+        None => match fault_that_may_hide(pools, service, vip) {
+            Some(error) => Err(invalid_pool_refusal(error)),
+            None => Ok(false),
+        },
+    }
+}
+
+fn verdict_outside_pools(ipam: &IpamState, service: &Service, vip: Vip) -> Verdict {
     if place(service, &[vip], &ipam.known_pools, Modes::default()).is_err() {
-        return Ok(Verdict::Fails("its pool is missing, or is for other namespaces".to_owned()));
+        return Verdict::Fails("its pool is missing, or is for other namespaces".to_owned());
     }
-    Ok(verdict_of_nodes(service, vip))
+    verdict_of_nodes(service, vip)
 }
 
 /// Only the nodes know their subnets. The owner writes the condition together with the status, so a

@@ -2,9 +2,8 @@
 
 use crate::decide::allocate::{AddressField, parse_requested_addresses};
 use crate::decide::external_ips::{counting_addresses, has_edited_external_ips};
-use crate::state::allocation_record::{
-    confirmed_record, current_record, record_for_request, spec_agrees,
-};
+use crate::state::address_origin::{AddressOrigin, is_blank};
+use crate::state::allocation_record::{record_for_request, spec_agrees};
 use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::pool_choice::{pool_of, requested_pool};
 use crate::state::refusal::Refusal;
@@ -24,14 +23,22 @@ pub(crate) struct Request {
     pub(crate) is_final: bool,
 }
 
-pub(crate) fn read_request(service: &Service) -> Result<Request, Refusal> {
-    let Some(mut wanted) = confirmed_record(service) else {
+pub(crate) fn read_request(known: &KnownService) -> Result<Request, Refusal> {
+    let service = &known.service;
+    let mut wanted = match known.origin() {
         // The user has edited the annotation, or nothing shows which field was edited.
-        let as_requested = record_for_request(service, &parse_annotation(service)?);
-        return Ok(Request {
-            wanted: current_record(service).unwrap_or(as_requested),
-            is_final: true,
-        });
+        AddressOrigin::New => {
+            let wanted = record_for_request(service, &parse_annotation(service)?);
+            return Ok(Request { wanted, is_final: true });
+        }
+        AddressOrigin::OlderVersion(wanted) => {
+            parse_annotation(service)?;
+            return Ok(Request { wanted, is_final: true });
+        }
+        AddressOrigin::Requested(record)
+        | AddressOrigin::Chosen(record)
+        | AddressOrigin::RequestRemoved(record)
+        | AddressOrigin::Copied(record) => record,
     };
     if service.options.applied.annotation {
         parse_annotation(service)?;
@@ -99,7 +106,11 @@ pub(crate) fn has_fixed_address(known: &KnownService) -> bool {
 /// Returns the addresses that the Service asks for now; `None` if that request is invalid.
 pub(crate) fn wanted_vips(known: &KnownService, pools: &Pools) -> Option<Vec<Vip>> {
     let service = &known.service;
-    let Request { wanted, is_final } = read_request(service).ok()?;
+    // Without its annotation, a Service gives up no address.
+    if is_blank(service.loadbalancer_ips.as_deref()) {
+        return None;
+    }
+    let Request { wanted, is_final } = read_request(known).ok()?;
     let mut addresses = wanted.addresses;
     if !is_final && !has_fixed_address(known) {
         if let Some(annotation) = metallb_ips(service)

@@ -1,8 +1,8 @@
 //! Makes the [`AllocationRecord`] for the addresses that a Service gets.
 
-use crate::state::request::{allocated_from, metallb_ips};
+use crate::state::request::metallb_ips;
 use crate::state::sharing_keys::sharing_key;
-use types::address::{AddressRequest, Family, Vip, format_address_list, parse_address_list};
+use types::address::{AddressRequest, Family, format_address_list, parse_address_list};
 use types::allocation_record::AllocationRecord;
 use types::hash::hash64;
 use types::kubernetes::{FamilyPolicy, Service};
@@ -70,83 +70,6 @@ pub(crate) fn record_for_pool(service: &Service, addresses: &[AddressRequest]) -
         record.sharing_key = sharing_key_hash(service);
     }
     record
-}
-
-/// Returns the stored record if it is for the addresses that the Service has. Only a difference from
-/// this one moves a Service.
-pub(crate) fn confirmed_record(service: &Service) -> Option<AllocationRecord> {
-    service
-        .allocation_record()
-        .filter(|stored| listed_addresses(service).as_ref() == Some(&stored.addresses))
-}
-
-/// Returns the `confirmed` record, or else one derived from `metadata.managedFields`. `None`: the
-/// addresses were edited, or it is not known who wrote them.
-pub(crate) fn current_record(service: &Service) -> Option<AllocationRecord> {
-    let addresses = listed_addresses(service)?;
-    if let Some(record) = confirmed_record(service) {
-        return Some(record);
-    }
-    if !(service.is_managed && service.options.by_provider.annotation) {
-        return None;
-    }
-    let mut record = record_for_request(service, &addresses);
-    if looks_chosen_by_provider(service) {
-        record.is_from_pool = true;
-        record.omitted_family = None;
-        record.sharing_key = None;
-        // The labels that the Service had when its pool was chosen are unknown, so any labels that select
-        // an earlier pool count as a change.
-        record.labels = None;
-    }
-    Some(record)
-}
-
-/// Returns whether a provider that wrote the annotation has also chosen its addresses. It then wrote
-/// `spec.loadBalancerIP`, too, unless a manifest has that field or the Service came from MetalLB.
-fn looks_chosen_by_provider(service: &Service) -> bool {
-    let options = &service.options;
-    if metallb_ips(service).is_some() {
-        return false;
-    }
-    match service.load_balancer_ip {
-        Some(_) => options.by_provider.load_balancer_ip,
-        None => options.applied.load_balancer_ip || allocated_from(service).is_some(),
-    }
-}
-
-/// Returns the addresses in the annotation; `None` if there is none, a DNS name or a typing error.
-fn listed_addresses(service: &Service) -> Option<Vec<AddressRequest>> {
-    let addresses = parse_address_list(service.loadbalancer_ips.as_deref()?).ok()?;
-    if addresses.is_empty() { None } else { Some(addresses) }
-}
-
-/// Returns whether the Service shows that a user has put other addresses into its annotation.
-pub(crate) fn has_edited_annotation(service: &Service) -> bool {
-    let Some(addresses) = listed_addresses(service) else { return false };
-    if current_record(service).is_some() {
-        return false;
-    }
-    service.allocation_record().is_some()
-        || (service.options.by_provider.load_balancer_ip
-            && !spec_agrees(service.load_balancer_ip.as_deref(), &addresses))
-}
-
-/// Returns the addresses of a Service with our label, without those that are new by an edit.
-pub(crate) fn accepted_vips(service: &Service) -> Vec<Vip> {
-    let mut addresses = service.requested_addresses().unwrap_or_default();
-    if let Some(record) = current_record(service).or(service.allocation_record()) {
-        // After a rollback, 0.4.0 accepts an edit by copying it to the spec, and leaves the record.
-        let spec = service
-            .load_balancer_ip
-            .as_deref()
-            .filter(|_| service.options.by_provider.load_balancer_ip);
-        let copied = parse_address_list(spec.unwrap_or_default()).unwrap_or_default();
-        addresses.retain(|address| record.addresses.contains(address) || copied.contains(address));
-    } else if has_edited_annotation(service) {
-        addresses.clear();
-    }
-    addresses.iter().filter_map(|address| address.vip()).collect()
 }
 
 /// Returns whether `spec`, a value of `spec.loadBalancerIP`, asks for nothing but `addresses`.

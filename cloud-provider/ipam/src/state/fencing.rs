@@ -10,7 +10,7 @@
 //! fails, too, so the other Services wait for it, but only for [`LATE_WRITE_TIMEOUT`].
 
 use crate::state::IpamState;
-use crate::state::allocation_record::accepted_vips;
+use crate::state::address_origin::accepted_vips;
 use crate::state::service_write::ServiceWrite;
 use std::time::Duration;
 use types::kubernetes::{ResourceVersion, Service, ServiceKey};

@@ -1,8 +1,9 @@
 //! What the provider remembers of one Service, beside its latest version.
 
-use crate::state::allocation_record::{
-    accepted_vips, confirmed_record, external_ips_hash, has_edited_annotation,
+use crate::state::address_origin::{
+    AddressOrigin, Arrival, accepted_record, accepted_vips, has_edited_annotation,
 };
+use crate::state::allocation_record::external_ips_hash;
 use crate::state::request::{NO_REQUEST, current_request, has_new_request, recorded_request};
 use crate::state::service_write::has_provider_marks;
 use crate::state::sorted_vec_set::SortedVecSet;
@@ -40,25 +41,18 @@ pub(crate) struct KnownService {
     pub(crate) was_managed: bool,
     /// How often its allocation record has gone while its addresses stayed.
     record_removals: u8,
-    pub(crate) origin: Origin,
-}
-
-/// Where the addresses from a pool were chosen that a Service has in its annotation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Origin {
-    /// Here, or they were accepted here; or they are the user's own choice.
-    Here,
-    /// They came with it from a backup or another Service.
-    Copy,
-    /// A manifest has brought them back after they were replaced.
-    AppliedAgain,
+    pub(crate) arrival: Arrival,
 }
 
 impl KnownService {
+    pub(crate) fn origin(&self) -> AddressOrigin {
+        AddressOrigin::read(&self.service, self.arrival)
+    }
+
     /// Returns whether it was restored or copied with addresses that are not known to work here.
     pub(crate) fn is_unchecked_copy(&self) -> bool {
-        self.origin != Origin::Here
-            || confirmed_record(&self.service)
+        self.arrival != Arrival::Here
+            || accepted_record(&self.service)
                 .is_some_and(|record| record.awaits_check && record.request != UserRequest::Removed)
     }
 
@@ -92,7 +86,7 @@ impl KnownService {
         Self {
             was_managed: is_managed,
             record_removals: 0,
-            origin: if is_copy { Origin::Copy } else { Origin::Here },
+            arrival: if is_copy { Arrival::Copy } else { Arrival::Here },
             service,
             held: SortedVecSet::default(),
             in_flight: SortedVecSet::default(),
@@ -125,14 +119,14 @@ impl KnownService {
             let is_foreign = has_unrequested_addresses(&service)
                 && !service.options.by_provider.annotation
                 && annotated_vips(&service).iter().any(|vip| !self.owned.contains(vip));
-            self.origin = if is_foreign { Origin::AppliedAgain } else { Origin::Here };
+            self.arrival = if is_foreign { Arrival::AppliedAgain } else { Arrival::Here };
             if service.options.allocation_record.is_none() && service.loadbalancer_ips.is_some() {
                 self.record_removals = self.record_removals.saturating_add(1);
             }
         }
         self.in_flight = SortedVecSet::default();
         self.never_reported.retain(|vip| !service.has_in_status(*vip));
-        self.record_new_ports(&service);
+        self.note_new_ports(&service);
         self.keep_request_if_replaced(&service);
         if service.loadbalancer_ips.is_some() {
             self.external_ips_before_replacement = None;
@@ -176,12 +170,12 @@ impl KnownService {
         vips.into_iter().for_each(|vip| self.owned.insert(vip));
         self.new_ports = Vec::new();
         if !has_open_check && named.iter().all(|vip| self.owned.contains(vip)) {
-            self.origin = Origin::Here;
+            self.arrival = Arrival::Here;
         }
     }
 
     /// Records the ports that the new version `after` adds. The Service does not own its addresses on them yet.
-    pub(crate) fn record_new_ports(&mut self, after: &Service) {
+    pub(crate) fn note_new_ports(&mut self, after: &Service) {
         let before = &self.service.ports;
         if before.is_empty() != after.ports.is_empty() {
             self.owned = SortedVecSet::default();
@@ -245,13 +239,12 @@ pub(crate) fn is_only_external(known: &KnownService, vip: Vip) -> bool {
         && !annotated_vips(service).contains(&vip)
 }
 
-/// Returns whether the record says that no user asks for the addresses.
+/// Returns whether the record says that no user asks for the addresses in the annotation.
 fn has_unrequested_addresses(service: &Service) -> bool {
-    confirmed_record(service).is_some_and(|record| match record.request {
-        UserRequest::Unrecorded => record.is_from_pool,
-        UserRequest::Present => false,
-        UserRequest::Removed => true,
-    })
+    // In a copy the fields do not show that, because its creator is the manager of all.
+    let Some(record) = service.allocation_record() else { return false };
+    accepted_record(service).as_ref() == Some(&record)
+        && (record.is_chosen_by_provider() || record.request == UserRequest::Removed)
 }
 
 /// Returns `false` for the conditions that a copy gets beside its original, or while it waits for a pool.
