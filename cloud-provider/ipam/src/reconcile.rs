@@ -17,6 +17,7 @@ use crate::decide::unrequested::{
 };
 use crate::decide::unsafe_external_ips::unsafe_external_ips;
 use crate::state::IpamState;
+use crate::state::address_origin::erased_vips;
 use crate::state::allocation_record::missing_family;
 use crate::state::free_addresses::Reserver;
 use crate::state::known_service::requested_vips;
@@ -167,8 +168,10 @@ fn requeue_dependent_on_pools(ipam: &mut IpamState) {
 /// Takes note of those of `addresses` that the Service has not had before.
 fn mark_new(ipam: &mut IpamState, key: &ServiceKey, addresses: &[AddressRequest]) {
     let Some(known) = ipam.services.get_mut(key) else { return };
+    // Removing both fields is how users ask for another address, if another host has theirs.
+    let is_erased = erased_vips(&known.service).is_some();
     for vip in requested_vips(addresses) {
-        if !known.held.contains(&vip) {
+        if !known.held.contains(&vip) || (is_erased && !known.service.has_in_status(vip)) {
             known.never_reported.insert(vip);
         }
     }

@@ -20,6 +20,7 @@ pub(crate) mod sharing_keys;
 pub(crate) mod sorted_vec_set;
 pub(crate) mod wait_queues;
 
+use crate::state::address_origin::erased_vips;
 use crate::state::cloud_needs::{CloudNeeds, requests_nothing};
 use crate::state::event::Event;
 use crate::state::free_addresses::{AddressUsage, PoolState, Reserver};
@@ -278,9 +279,10 @@ impl IpamState {
             cloud.record_if_inherited(&service);
         }
         let key = service.key.clone();
-        let visible = self.claimed_vips(&service);
-        // A Service that was replaced by its manifest has lost what this provider wrote, and gets the same addresses again.
-        let awaits_addresses = self.is_managed(&service) && requests_nothing(&service);
+        let mut held = self.claimed_vips(&service);
+        if self.is_managed(&service) && requests_nothing(&service) {
+            held.extend(self.former_vips(&service));
+        }
         let was_fenced = self.end_fencing(&key);
         self.hold_recorded_ports(&service);
         self.index_external_ips(&key, &service.options.external_ips);
@@ -298,15 +300,27 @@ impl IpamState {
                 self.requeue_external(*vip, Some(&key));
             }
         }
-        let keeps_held = awaits_addresses || self.plan.writes.contains_key(&key);
-        self.set_held(
-            &key,
-            if keeps_held { held_before.iter().copied().chain(visible).collect() } else { visible },
-        );
+        if self.plan.writes.contains_key(&key) {
+            held.extend(&held_before);
+        }
+        self.set_held(&key, held);
         if was_fenced {
             self.adopt_late_write(&key);
         }
         self.to_reconcile.insert(key);
+    }
+
+    /// Returns the addresses that a Service without both fields gets again if it can. Those that it has
+    /// only asked for are not among them.
+    fn former_vips(&self, service: &Service) -> Vec<Vip> {
+        // A provider that starts now reads the same from the record.
+        if let Some(erased) = erased_vips(service).filter(|_| self.cloud.is_none()) {
+            return erased;
+        }
+        // `kubectl replace` removes the record, too.
+        let Some(known) = self.services.get(&service.key) else { return Vec::new() };
+        let had = |vip: &Vip| known.owned.contains(vip) || known.service.has_in_status(*vip);
+        known.held.iter().copied().filter(had).collect()
     }
 
     /// Stores a new version of a Service.

@@ -25,6 +25,7 @@ mod removed_requests;
 mod report;
 mod requested;
 mod reserved;
+mod restarts;
 mod sharing;
 mod sharing_keys;
 mod shortage;

@@ -372,8 +372,12 @@ fn has_ignored_key(edit: &UserEdit, before: &Service, cluster: &Cluster, plan: &
     if !matches!(edit, UserEdit::SharingKey(Some(_))) || was_chosen_for_a_key(before) {
         return false;
     }
-    // A fixed address that was never accepted is like that of a new Service, where it takes precedence over the key.
-    if !before.is_managed && !annotated(before).is_empty() {
+    // As the reference says, a fixed address that still waits takes precedence over the key, without a Warning.
+    let accepted = before.allocation_record().unwrap_or_default();
+    let is_waiting = |vip: &Vip| !accepted.has(*vip);
+    let has_edited_spec = !accepted.ignores_spec
+        && addresses_in(before.load_balancer_ip.as_deref()).iter().any(is_waiting);
+    if annotated(before).iter().any(is_waiting) || has_edited_spec {
         return false;
     }
     let Some(service) = cluster.server.services().get(&before.key) else { return false };

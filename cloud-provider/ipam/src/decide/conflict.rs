@@ -4,6 +4,7 @@ use crate::decide::admission::admission_refusal;
 use crate::decide::control_plane_address::is_given_by_nodes;
 use crate::decide::tenants::are_isolated;
 use crate::state::IpamState;
+use crate::state::address_origin::erased_vips;
 use crate::state::free_addresses::Reserver;
 use crate::state::known_service::{
     KnownService, PortOverlap, annotated_vips, is_only_external, ports_missing_in_status,
@@ -100,7 +101,9 @@ fn tie_breaker<'a>(
     vip: Vip,
 ) -> (bool, bool, bool, bool, Reverse<&'a ServiceKey>) {
     let service = &known.service;
-    let named = annotated_vips(service).contains(&vip);
+    // Until the provider has written both fields again, the record stands in for them.
+    let named = annotated_vips(service).contains(&vip)
+        || erased_vips(service).is_some_and(|erased| erased.contains(&vip));
     // A Service that waits for a move was refused the new address, not this one.
     let is_moving = named && known.has_edited_request();
     let is_refused = ipam.plan.refusals.contains_key(&service.key) && !is_moving;

@@ -2,6 +2,7 @@
 //! docs/reference/annotations.md has them as a table.
 
 use crate::state::allocation_record::{record_for_request, spec_agrees};
+use crate::state::cloud_needs::requests_nothing;
 use crate::state::known_service::requested_vips;
 use crate::state::request::{allocated_from, metallb_ips};
 use types::address::{AddressRequest, Vip, parse_address_list};
@@ -44,9 +45,7 @@ impl AddressOrigin {
         };
         // Another address in the spec is a request, whatever the record says.
         if spec_agrees(service.load_balancer_ip.as_deref(), &record.addresses) {
-            let is_recorded_copy = record.awaits_check
-                && record.request != UserRequest::Removed
-                && !is_blank(service.loadbalancer_ips.as_deref());
+            let is_recorded_copy = record.awaits_check && record.request != UserRequest::Removed;
             // Whoever has created a copy is the manager of all its fields, and has asked for none.
             if arrival != Arrival::Here || is_recorded_copy {
                 return Self::Copied(record);
@@ -151,6 +150,14 @@ fn listed_addresses(service: &Service) -> Option<Vec<AddressRequest>> {
     if addresses.is_empty() { None } else { Some(addresses) }
 }
 
+/// Returns the addresses of a Service that has lost both fields, and still has its record.
+pub(crate) fn erased_vips(service: &Service) -> Option<Vec<Vip>> {
+    if !requests_nothing(service) {
+        return None;
+    }
+    Some(requested_vips(&service.allocation_record()?.addresses).collect())
+}
+
 /// Returns whether the Service shows that a user has put other addresses into its annotation.
 pub(crate) fn has_edited_annotation(service: &Service) -> bool {
     let Some(addresses) = listed_addresses(service) else { return false };
@@ -164,6 +171,11 @@ pub(crate) fn has_edited_annotation(service: &Service) -> bool {
 
 /// Returns the addresses of a Service with our label, without those that are new by an edit.
 pub(crate) fn accepted_vips(service: &Service) -> Vec<Vip> {
+    if let Some(mut erased) = erased_vips(service) {
+        // The record alone may be older than the Service that has the address now.
+        erased.retain(|vip| service.has_in_status(*vip));
+        return erased;
+    }
     let mut addresses = service.requested_addresses().unwrap_or_default();
     if let Some(record) = accepted_record(service).or(service.allocation_record()) {
         // After a rollback, 0.4.0 accepts an edit by copying it to the spec, and leaves the record.

@@ -1,7 +1,7 @@
 //! What the provider remembers of one Service, beside its latest version.
 
 use crate::state::address_origin::{
-    AddressOrigin, Arrival, accepted_record, accepted_vips, has_edited_annotation,
+    AddressOrigin, Arrival, accepted_record, accepted_vips, erased_vips, has_edited_annotation,
 };
 use crate::state::allocation_record::external_ips_hash;
 use crate::state::request::{NO_REQUEST, current_request, has_new_request, recorded_request};
@@ -51,9 +51,7 @@ impl KnownService {
 
     /// Returns whether it was restored or copied with addresses that are not known to work here.
     pub(crate) fn is_unchecked_copy(&self) -> bool {
-        self.arrival != Arrival::Here
-            || accepted_record(&self.service)
-                .is_some_and(|record| record.awaits_check && record.request != UserRequest::Removed)
+        matches!(self.origin(), AddressOrigin::Copied(_))
     }
 
     pub(crate) const fn has_lost_record(&self) -> bool {
@@ -137,6 +135,11 @@ impl KnownService {
         if has_edited_annotation(&service) {
             let annotated = annotated_vips(&service);
             self.owned.retain(|vip| annotated.contains(vip));
+        }
+        // A provider that starts now would know no more than that.
+        if erased_vips(&service).is_some() {
+            let accepted = accepted_vips(&service);
+            self.owned.retain(|vip| accepted.contains(vip));
         }
         self.service = service;
     }
