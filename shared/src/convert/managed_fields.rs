@@ -61,6 +61,8 @@ struct LabelFields {
 struct SpecFields {
     #[serde(rename = "f:loadBalancerIP")]
     load_balancer_ip: Option<IgnoredAny>,
+    #[serde(rename = "f:ports")]
+    ports: Option<IgnoredAny>,
 }
 
 /// Returns the fields of the managers that apply manifests, on the server side or on the client side.
@@ -69,7 +71,10 @@ pub(super) fn applied_fields(entries: &[ManagedFieldsEntry]) -> AppliedFields {
     for entry in entries {
         let Some(Fields { metadata, spec }) = &entry.fields else { continue };
         let annotations = &metadata.annotations;
-        if entry.operation.as_deref() == Some("Apply") || annotations.last_applied.is_some() {
+        let is_server_side = entry.operation.as_deref() == Some("Apply");
+        // A controller may apply a label to a Service that Helm 3 manages. Every manifest has ports.
+        applied.service |= is_server_side && spec.ports.is_some();
+        if is_server_side || annotations.last_applied.is_some() {
             applied.annotation |= annotations.loadbalancer_ips.is_some();
             applied.interface |= annotations.interface.is_some();
             applied.hwaddr |= annotations.hwaddr.is_some();

@@ -146,6 +146,20 @@ mod tests {
         .unwrap();
         assert_eq!(object.meta().name.as_deref(), Some("web"));
         assert_eq!(object.meta().managed_fields, None);
-        assert_eq!(object.applied, AppliedFields { load_balancer_ip: true, ..Default::default() });
+        let expected =
+            AppliedFields { service: true, load_balancer_ip: true, ..Default::default() };
+        assert_eq!(object.applied, expected);
+    }
+
+    #[test]
+    fn applied_label_does_not_make_the_service_applied() {
+        let label = json!({"f:metadata": {"f:labels": {"f:team": {}}}});
+        let spec = json!({"f:spec": {"f:ports": {}}});
+        let entries = json!([
+            {"operation": "Apply", "fieldsV1": label}, {"operation": "Update", "fieldsV1": spec},
+        ]);
+        let object: ServiceObject =
+            serde_json::from_value(json!({"metadata": {"managedFields": entries}})).unwrap();
+        assert!(!object.applied.service);
     }
 }

@@ -186,6 +186,10 @@ pub enum DsrRequest {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a field by itself")]
 pub struct AppliedFields {
+    /// The Service as a whole, by server-side apply or `kubectl apply`. Only these two show which fields
+    /// the manifest has, if the cloud provider wrote the same value before.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub service: bool,
     /// [`crate::annotations::LOADBALANCER_IPS`].
     pub annotation: bool,
     /// `spec.loadBalancerIP`, also an empty one.

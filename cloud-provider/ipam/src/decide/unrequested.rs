@@ -169,8 +169,10 @@ fn check(
     let mut addresses = record.addresses.clone();
     addresses.retain(|it| service.families.is_empty() || service.families.contains(&it.family()));
     // The removal is written first, so that it does not matter which of the two Services is decided first.
+    // Without an applied manifest, the user may ask for the address again, and no field shows it.
     if !is_copy
         && record.request == UserRequest::Removed
+        && service.options.applied.service
         && let Some(other) =
             requested_vips(&addresses).find_map(|vip| requester_of(ipam, service, vip))
     {

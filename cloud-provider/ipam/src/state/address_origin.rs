@@ -88,7 +88,12 @@ fn is_for_fields(record: &AllocationRecord, service: &Service) -> bool {
 }
 
 fn is_request_removed(service: &Service, record: &AllocationRecord) -> bool {
+    // With Helm 3 or `kubectl edit`, moving the request from the spec to the annotation looks the same
+    // as removing it.
+    let may_have_moved =
+        is_blank(service.load_balancer_ip.as_deref()) && !service.options.applied.service;
     record.request != UserRequest::Unrecorded
+        && !may_have_moved
         && !has_annotation_of_user(service)
         && !has_spec_of_user(service)
         && !is_in_another_field(service, &record.addresses)

@@ -1,6 +1,6 @@
 //! Services whose user has removed the request for an address, and edits that only look like that.
 
-use super::cluster::{IpamFixture, annotated, dual_stack, outside_subnets, port, service};
+use super::cluster::{IpamFixture, annotated, dual_stack, outside_subnets, port, reason, service};
 use types::kubernetes::{Service, ServiceKey};
 use types::ready::{Problem, Ready, occupied_message};
 use types::reason::Reason;
@@ -11,8 +11,15 @@ type Field = fn(&mut Service) -> &mut Option<String>;
 const SPEC: Field = |service| &mut service.load_balancer_ip;
 const ANNOTATION: Field = |service| &mut service.loadbalancer_ips;
 
-/// Returns a Service that had 10.0.0.1 from the pool, and now asks for `address` in `field`.
+/// Returns an applied Service that had 10.0.0.1 from the pool, and now asks for `address` in `field`.
 fn with_request(field: Field, address: &str) -> (IpamFixture, ServiceKey) {
+    let (mut fixture, key) = with_edited_request(field, address);
+    fixture.edit(&key, |service| service.options.applied.service = true);
+    (fixture, key)
+}
+
+/// The same for a Service of Helm 3, OpenTofu or `kubectl edit`.
+fn with_edited_request(field: Field, address: &str) -> (IpamFixture, ServiceKey) {
     let mut fixture = IpamFixture::with_pools(POOLS);
     let key = fixture.store(service("shop", "web"));
     fixture.settle();
@@ -165,4 +172,44 @@ fn warning_that_hides_the_wrong_subnet_leaves_the_check_open() {
     fixture.edit(&key, |service| service.load_balancer_ip = None);
     fixture.report(&key, Ready::WithWarning(Box::new(Problem::new(Reason::UpdateUndone, ""))));
     assert_eq!(fixture.report(&key, outside_subnets()), "10.0.0.1");
+}
+
+#[test]
+fn spec_that_is_removed_without_an_applied_manifest_renumbers_nothing() {
+    // The second is what 0.7.0 wrote while the Service had no pods.
+    for record in [None, Some("addresses=192.0.2.7;request=removed;check=pending")] {
+        let (mut fixture, key) = with_edited_request(SPEC, "192.0.2.7");
+        fixture.edit(&key, |service| {
+            service.load_balancer_ip = None;
+            if let Some(record) = record {
+                service.options.allocation_record = Some(record.into());
+            }
+        });
+        fixture.restart(POOLS);
+        assert_eq!(fixture.report(&key, outside_subnets()), "192.0.2.7");
+        // A later change of the tool finds no removal either.
+        fixture.edit(&key, |service| service.options.applied.service = true);
+        assert_eq!(fixture.report(&key, outside_subnets()), "192.0.2.7");
+    }
+}
+
+#[test]
+fn annotation_that_is_removed_without_an_applied_manifest_still_counts() {
+    let (mut fixture, key) = with_edited_request(ANNOTATION, "192.0.2.7");
+    fixture.edit(&key, |service| service.loadbalancer_ips = None);
+    fixture.settle();
+    assert_eq!(fixture.report(&key, outside_subnets()), "10.0.0.1");
+}
+
+#[test]
+fn service_without_an_applied_manifest_gives_its_address_to_no_other() {
+    for fields in [&[SPEC][..], &[ANNOTATION], &[SPEC, ANNOTATION]] {
+        let (mut fixture, key) = with_edited_request(fields[0], "10.0.0.5");
+        fixture.report(&key, Ready::Announced);
+        fixture.edit(&key, |service| fields.iter().for_each(|field| *field(service) = None));
+        fixture.settle();
+        let canary = fixture.store(annotated("shop", "canary", "10.0.0.5"));
+        assert_eq!(reason(&fixture.settle(), &canary), Some(Reason::StaticConflict));
+        assert_eq!(fixture.addresses(&key), "10.0.0.5");
+    }
 }
