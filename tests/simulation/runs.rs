@@ -167,7 +167,7 @@ fn allocation_follows_edits_alike_with_and_without_a_leader() -> Result<()> {
     }
     let regressions = [
         1_460, 1_944, 2_190, 2_239, 2_481, 2_752, 2_772, 3_017, 3_166, 4_292, 4_733, 6_342, 6_414,
-        7_056,
+        7_056, 9_989, 11_117,
     ];
     for seed in (0..seeds_of("service-edits")?).chain(regressions) {
         allocation::edit_rounds::run(seed)?;

@@ -17,6 +17,7 @@ pub mod groups;
 pub mod interface_inputs;
 mod leftovers;
 pub mod node_labels;
+mod outside_pools;
 mod ownerless;
 pub mod proxy_wait;
 pub mod readiness;

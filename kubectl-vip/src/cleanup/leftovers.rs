@@ -6,6 +6,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;
 use serde_json::{Map, Value, json};
 use std::net::IpAddr;
+use types::allocation_record::UserRequest;
 use types::annotations::{
     ALLOCATION, CLEANUP_FINALIZER, CLUSTER, CONTROL_PLANE_ADDRESS, EPOCH, FENCE, FIELD_MANAGER,
     LOADBALANCER_IPS, OWNED, PROBLEM, RENEWED, SUBNETS, VIP_HOST,
@@ -109,14 +110,7 @@ fn annotation_changes(object: &Value, service: &Service) -> Map<String, Value> {
     if present.get(LOADBALANCER_IPS).is_none() && service.has_spec_of_provider() {
         changes.insert(LOADBALANCER_IPS.to_owned(), json!(service.load_balancer_ip));
     }
-    if let Some(mut record) = service.allocation_record()
-        && record.served_uid.as_ref() != Some(&service.uid)
-        && !service.options.by_provider.annotation
-        && !service.ingress.is_empty()
-    {
-        record.served_uid = Some(service.uid.clone());
-        changes.extend(record.format().map(|text| (ALLOCATION.to_owned(), json!(text))));
-    }
+    changes.extend(served_record(service).map(|text| (ALLOCATION.to_owned(), json!(text))));
     // Without the statuses, the record decides between two Services with one address and port.
     let reason = service.ready().and_then(Ready::problem).and_then(Problem::known_reason);
     let requested = service.requested_addresses().unwrap_or_default();
@@ -127,6 +121,20 @@ fn annotation_changes(object: &Value, service: &Service) -> Map<String, Value> {
         changes.insert(ALLOCATION.to_owned(), Value::Null);
     }
     changes
+}
+
+/// Returns the new allocation record of a Service that would look like a new copy without its status.
+fn served_record(service: &Service) -> Option<String> {
+    let before = service.allocation_record().filter(|_| !service.ingress.is_empty())?;
+    let mut record = before.clone();
+    if !service.options.by_provider.annotation {
+        record.served_uid = Some(service.uid.clone());
+    }
+    // The check of a copy without pods stays open. The next nodes would report on its address as on a new one.
+    if record.request != UserRequest::Removed && service.outside_pools().is_none() {
+        record.awaits_check = false;
+    }
+    if record == before { None } else { record.format() }
 }
 
 /// Returns whether `lease` is of the cloud provider, or of kube-vip for Services.

@@ -14,7 +14,7 @@ use crate::lost_nodes::{EndpointDetails, EndpointPort, LostNodeOptions};
 use crate::metal::Location;
 use crate::port_mapping::PortMappingOptions;
 use crate::ready::Ready;
-use crate::status_conditions::{NodePoolRecord, PoolRecord, StatusConditions};
+use crate::status_conditions::{NodePoolRecord, OutsidePools, PoolRecord, StatusConditions};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -390,6 +390,12 @@ impl Service {
     #[must_use]
     pub fn node_pool(&self) -> Option<&NodePoolRecord> {
         self.conditions.as_ref()?.node_pool.as_deref()
+    }
+
+    /// Returns what its status says of addresses that no pool has.
+    #[must_use]
+    pub fn outside_pools(&self) -> Option<&OutsidePools> {
+        self.conditions.as_ref()?.outside_pools.as_deref()
     }
 
     /// Returns the addresses of which its status says that they are those of the control plane.

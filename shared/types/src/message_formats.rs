@@ -31,6 +31,9 @@ pub const ON_CONTROL_PLANE: &str = "kube-vip.io/ControlPlaneAddress";
 /// A condition whose message ends with `: `, the name of a pool, `=`, and ports separated by commas.
 pub const NODE_ADDRESSES: &str = "kube-vip.io/NodeAddresses";
 
+/// A condition whose message ends with `: ` and addresses that are in no pool, separated by commas.
+pub const OUTSIDE_POOLS: &str = "kube-vip.io/OutsidePools";
+
 /// Up to 0.6.0, the beginning of a note about a failed check.
 pub(crate) const FAILED_CHECK_PREFIX: &str = "failed check of ";
 

@@ -238,6 +238,16 @@ impl Pools {
         prefixes
     }
 
+    /// Returns whether any pool has `vip`, whichever Services it is for.
+    pub fn covers(&self, vip: Vip) -> bool {
+        self.named_covering(vip).is_some() || self.valid().any(|pool| pool.covers(vip))
+    }
+
+    /// Returns whether there is no valid pool, as without a ConfigMap.
+    pub fn is_empty(&self) -> bool {
+        self.valid().next().is_none()
+    }
+
     /// Returns whether the default settings announce `vip`, because it is in a valid pool that says neither where nor how. An
     /// address in no pool proves nothing: its key may be mistyped, or the ConfigMap deleted.
     pub fn leaves_to_defaults(&self, vip: Vip) -> bool {

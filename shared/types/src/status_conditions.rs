@@ -1,18 +1,21 @@
 //! The conditions in the status of a Service. They say who had an address or the group of a DNS name
-//! first, which Nodes have taken its address for their own, which pool announces it, and whether its
-//! addresses are those of the control plane or of the nodes. Both programs have to agree on that on
-//! all nodes, also after a restart. They are not annotations, because users can edit those.
+//! first, which Nodes have taken its address for their own, which pool announces it, whether its
+//! addresses are those of the control plane or of the nodes, and what nodes have found of addresses that
+//! no pool has. Both programs have to agree on that on all nodes, also after a restart. They are not
+//! annotations, because users can edit those.
 //! One more is for users: [`crate::ready`].
 
 use crate::address::Vip;
 use crate::ingress::Ingress;
 use crate::message_formats::{
-    DNS_GROUP, NODE_ADDRESSES, ON_CONTROL_PLANE, POOL, SHARED_ADDRESS, USED_AS_NODE_ADDRESS,
+    DNS_GROUP, NODE_ADDRESSES, ON_CONTROL_PLANE, OUTSIDE_POOLS, POOL, SHARED_ADDRESS,
+    USED_AS_NODE_ADDRESS,
 };
 use crate::port::{ServicePort, format_port_list, parse_port_list};
 use crate::ready::{READY, Ready};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use strum::{EnumString, IntoStaticStr};
 
 /// What the cloud provider has written for a Service of a pool with `addresses: nodes`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,6 +62,43 @@ impl PoolRecord {
     }
 }
 
+/// What a node has found when it wrote addresses into the status that a cloud provider has chosen, and that
+/// are in no pool here. A copy of a Service loses them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutsidePools {
+    /// The reason of the condition.
+    pub finding: AddressFinding,
+    /// The addresses; at least one.
+    pub vips: Vec<Vip>,
+}
+
+/// Why an address should not be used without a pool. Other versions read the name of the variant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, EnumString, IntoStaticStr)]
+pub enum AddressFinding {
+    /// Routes or a cloud bring its traffic here, and no probe shows whether another cluster has it.
+    Routed,
+    /// It is announced by ARP or NDP, and is in no subnet of the nodes.
+    OutsideSubnets,
+}
+
+impl OutsidePools {
+    fn parse(condition: &Value) -> Option<Self> {
+        let finding = condition.get("reason")?.as_str()?.parse().ok()?;
+        let (_, list) = condition.get("message")?.as_str()?.rsplit_once(": ")?;
+        let vips: Vec<Vip> = list.split(',').flat_map(str::parse).collect();
+        if vips.is_empty() { None } else { Some(Self { finding, vips }) }
+    }
+
+    fn message(&self) -> String {
+        let finding = match self.finding {
+            AddressFinding::Routed => "are routed",
+            AddressFinding::OutsideSubnets => "are in no subnet of the nodes",
+        };
+        let list: Vec<String> = self.vips.iter().map(ToString::to_string).collect();
+        format!("these addresses are in no pool of this cluster, and {finding}: {}", list.join(","))
+    }
+}
+
 /// `status.conditions` of a Service.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct StatusConditions {
@@ -78,6 +118,9 @@ pub struct StatusConditions {
     /// Its pool, if that has the addresses of nodes; boxed because few Services have one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_pool: Option<Box<NodePoolRecord>>,
+    /// Its addresses that no pool has; boxed because few Services have any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outside_pools: Option<Box<OutsidePools>>,
     /// Whether it is announced; changed by [`Self::set_ready`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<Ready>,
@@ -99,6 +142,8 @@ impl StatusConditions {
         let ready = condition.as_ref().map(Ready::parse);
         let ready_since = condition
             .and_then(|condition| Some(condition.get("lastTransitionTime")?.as_str()?.into()));
+        let outside_pools = remove_condition(&mut others, OUTSIDE_POOLS)
+            .and_then(|condition| OutsidePools::parse(&condition));
         let mut take = |kind: &str| {
             let condition = remove_condition(&mut others, kind)?;
             Some(condition.get("message")?.as_str()?.rsplit_once(": ")?.1.to_owned())
@@ -121,6 +166,7 @@ impl StatusConditions {
             pool,
             control_plane,
             node_pool: node_pool.map(Box::new),
+            outside_pools: outside_pools.map(Box::new),
             ready,
             ready_since,
             has_wrong_annotation: false,
@@ -185,9 +231,22 @@ impl StatusConditions {
             let ports = format_port_list(&record.ports);
             condition(NODE_ADDRESSES, "PoolOfNodes", format!("{text}: {}={ports}", record.pool))
         });
+        let outside_pools = self
+            .outside_pools
+            .as_ref()
+            .map(|outside| condition(OUTSIDE_POOLS, outside.finding.into(), outside.message()));
         let since = self.ready_since.as_deref().unwrap_or(now);
         let ready = self.ready.as_ref().map(|ready| ready.to_json(since));
-        let ours = [shared, dns_group, used_by_nodes, pool, control_plane, node_pool, ready];
+        let ours = [
+            shared,
+            dns_group,
+            used_by_nodes,
+            pool,
+            control_plane,
+            node_pool,
+            outside_pools,
+            ready,
+        ];
         self.others.iter().cloned().chain(ours.into_iter().flatten()).collect()
     }
 }
@@ -214,6 +273,10 @@ mod tests {
         let conditions = StatusConditions {
             pool: PoolRecord::new("lan-2.a", shared.clone()),
             control_plane: shared.clone(),
+            outside_pools: Some(Box::new(OutsidePools {
+                finding: AddressFinding::Routed,
+                vips: shared.clone(),
+            })),
             node_pool: NodePoolRecord::parse("hosts=80/TCP,443/UDP").map(Box::new),
             shared,
             dns_group: Some("a.example".to_owned()),

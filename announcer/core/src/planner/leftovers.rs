@@ -93,9 +93,11 @@ pub(super) fn updates_of_other_types(
         let mut annotations = all.features.outdated_annotations(service, false, false);
         annotations.extend(service.options.vip_host.as_ref().map(|_| (VIP_HOST, None)));
         let mut conditions = changed_conditions(service, Vec::new(), None, None);
-        if service.ready().is_some() {
-            conditions = conditions.or_else(|| service.conditions.clone());
-            conditions.iter_mut().for_each(|conditions| conditions.set_ready(None));
+        if service.ready().is_some() || service.outside_pools().is_some() {
+            let known = || service.conditions.clone().unwrap_or_default();
+            let conditions = conditions.get_or_insert_with(known);
+            conditions.set_ready(None);
+            conditions.outside_pools = None;
         }
         let update = StatusUpdate { annotations, conditions, ..StatusUpdate::unchanged(service) };
         (update != StatusUpdate::unchanged(service)).then(|| (service.key.clone(), update))

@@ -10,7 +10,9 @@ use crate::model::state::ownership::WantedProbes;
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::state::PlannerState;
 use crate::planner::unannounced::ProbeRule;
-use crate::planner::{StatusUpdate, VipHost, disputed, leftovers, ownerless, vips_of_nodes};
+use crate::planner::{
+    StatusUpdate, VipHost, disputed, leftovers, outside_pools, ownerless, vips_of_nodes,
+};
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::{Ingress, NodeName, Service, ServiceKey};
@@ -90,6 +92,13 @@ pub(super) fn status_updates(
         resolver,
         planner_state,
         config,
+    );
+    outside_pools::add_conditions(
+        &mut updates,
+        classified,
+        owns_default_group,
+        resolver,
+        planner_state,
     );
     vips_of_nodes::add_conditions(&mut updates, classified, state, config);
     updates.retain(|key, _| {

@@ -3,6 +3,7 @@
 
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
+use crate::model::interface::{HostAddress, InterfaceName};
 use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::problems::{
     ENDPOINTS_FORBIDDEN, NotAnnouncedReason, ServiceWarning, Warnings, add_warning,
@@ -199,22 +200,28 @@ fn misspelt_annotation_warning(service: &Service) -> Option<ServiceWarning> {
     Some(ServiceWarning::OfFeature { reason: Reason::UnknownAnnotation, message })
 }
 
-/// Returns the warning for a layer 2 address that clients do not look for on the segment. It is for the owner: other nodes may
-/// lack the interface.
-pub(super) fn outside_subnets_warning(
+/// Returns the addresses of this node, also those that a network manager has removed for a moment.
+fn own_addresses(state: &State) -> impl Iterator<Item = &HostAddress> {
+    state.network.other_addresses().iter().chain(state.network.missing_addresses())
+}
+
+/// Returns the layer 2 addresses that clients do not look for on the segment of `interface`.
+pub(super) fn vips_outside_subnets(
     eligible: &EligibleService<'_>,
+    interface: &InterfaceName,
     all: &PlannerState,
-) -> Option<ServiceWarning> {
+) -> Vec<Vip> {
     let (announcement, state) = (eligible.announcement(), &all.common);
-    if !announcement.prefers_own_subnet() || announcement.has_routes() {
-        return None;
-    }
-    let (interface, _) = eligible.group.as_ref()?;
-    let own = || state.network.other_addresses().iter().chain(state.network.missing_addresses());
     // A node without any address knows nothing about the network.
-    own().next()?;
+    if !announcement.prefers_own_subnet()
+        || announcement.has_routes()
+        || own_addresses(state).next().is_none()
+    {
+        return Vec::new();
+    }
     let may_be_inside = |vip: Vip| {
-        let mut of_family = own().filter(|address| Family::of(address.ip) == vip.family());
+        let mut of_family =
+            own_addresses(state).filter(|address| Family::of(address.ip) == vip.family());
         of_family.any(|address| match address.subnet() {
             Some(subnet) => subnet.contains(&vip.ip()),
             // An address without a subnet, such as one from DHCPv6.
@@ -223,12 +230,22 @@ pub(super) fn outside_subnets_warning(
             }
         })
     };
-    let vip = eligible.vips().find(|vip| {
+    let is_outside = |vip: &Vip| {
         !may_be_inside(*vip)
             && !state.cluster.subnets.contains(*vip)
             && !all.features.is_leased(&eligible.service.key, *vip)
-    })?;
-    let subnets = own()
+    };
+    eligible.vips().filter(is_outside).collect()
+}
+
+/// Returns the warning for such an address. It is for the owner: other nodes may lack the interface.
+pub(super) fn outside_subnets_warning(
+    eligible: &EligibleService<'_>,
+    all: &PlannerState,
+) -> Option<ServiceWarning> {
+    let (interface, _) = eligible.group.as_ref()?;
+    let vip = *vips_outside_subnets(eligible, interface, all).first()?;
+    let subnets = own_addresses(&all.common)
         .filter(|address| address.interface == *interface)
         .filter_map(|address| address.subnet());
     let subnets: BTreeSet<_> =

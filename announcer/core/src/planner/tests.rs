@@ -9,6 +9,7 @@ mod isolation;
 mod memory;
 mod needs;
 mod one_service;
+mod outside_pools;
 mod pool_edits;
 mod ready;
 mod restart_checks;

@@ -1,9 +1,11 @@
-//! Writes to a Service which of its fixed addresses a named pool does not admit it to.
+//! Writes to a Service which of its fixed addresses a named pool does not admit it to, and which addresses a
+//! copy has lost while no pool has another for it.
 //!
 //! Unless tenants are isolated, nodes do not check most pools and would announce these addresses. And the next leader would take
 //! them for assigned if the Service has our label from an earlier address.
 
 use crate::decide::admission::admission_refusal;
+use crate::decide::unrequested::is_lost_by_copy;
 use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::service_write::Edit;
 use crate::state::{IpamState, Isolation};
@@ -37,9 +39,11 @@ fn list_refused_addresses(ipam: &IpamState, known: &KnownService) -> Option<Stri
     let requested = service.requested_addresses().ok()?;
     let mut refused = Vec::new();
     for vip in requested_vips(&requested) {
-        let Some(refusal) = admission_refusal(ipam, known, vip) else { continue };
         // A typo in the pool neither starts nor ends an announcement.
-        if refusal.reason == Reason::NotAllowed || service.was_refused(vip) {
+        let is_not_admitted = admission_refusal(ipam, known, vip).is_some_and(|refusal| {
+            refusal.reason == Reason::NotAllowed || service.was_refused(vip)
+        });
+        if is_not_admitted || is_lost_by_copy(ipam, known, vip) {
             refused.push(AddressRequest::Vip(vip));
         }
     }

@@ -1,5 +1,7 @@
-//! The rule for an address that no user asks for: the Service keeps it if it can work, and otherwise
-//! gets one from its pool. That is checked once, so that a later outage renumbers nothing.
+//! The rules for an address that no user asks for: the Service keeps it if it can work and harms nobody,
+//! and otherwise gets one from its pool. That is checked once, so that a later outage renumbers nothing.
+//!
+//! docs/development/decisions/0027-lesser-harm.md says which way a rule errs where it has to guess.
 
 use crate::decide::admission::{admission_refusal, fault_that_may_hide};
 use crate::decide::allocate::allocate_from_any_pool;
@@ -22,6 +24,7 @@ use types::placement::settings::Modes;
 use types::pools::Pools;
 use types::ready::{Problem, Ready};
 use types::reason::Reason;
+use types::status_conditions::AddressFinding;
 
 /// Whether addresses can work. Of several verdicts the later variant counts.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,8 +108,8 @@ pub(crate) fn note_check(ipam: &IpamState, known: &KnownService, kept: &mut Allo
             kept.is_from_pool = record.is_from_pool;
             kept.request = UserRequest::Removed;
         }
-        AddressOrigin::Copied(_) => {
-            kept.is_from_pool = true;
+        AddressOrigin::Copied(record) => {
+            kept.is_from_pool = record.is_from_pool;
             kept.request = UserRequest::Unrecorded;
         }
         _ if kept.request == UserRequest::Removed => kept.request = UserRequest::Present,
@@ -188,7 +191,7 @@ fn check(
     let mut verdict = Verdict::Works;
     for address in &addresses {
         verdict = verdict.max(match (*address, is_copy) {
-            (AddressRequest::Vip(vip), true) => check_copied_vip(ipam, known, pools, vip)?,
+            (AddressRequest::Vip(vip), true) => check_copied_vip(ipam, known, pools, record, vip)?,
             (AddressRequest::Vip(vip), false) => {
                 check_formerly_requested_vip(ipam, service, pools, vip)?
             }
@@ -229,6 +232,7 @@ fn check_copied_vip(
     ipam: &IpamState,
     known: &KnownService,
     pools: &Pools,
+    record: &AllocationRecord,
     vip: Vip,
 ) -> Result<Verdict, Refusal> {
     let service = &known.service;
@@ -236,7 +240,56 @@ fn check_copied_vip(
     if is_in_pool_for(pools, service, vip)? || known.arrival == Arrival::AppliedAgain {
         return Ok(Verdict::Works);
     }
+    if let Some(cause) = cause_of_loss(service, pools, record, vip) {
+        return Ok(Verdict::Fails(cause.to_owned()));
+    }
+    // A Service keeps its address when its namespace gets a pool of its own, and so does its backup.
+    if pools.covers(vip) && is_placed(ipam, service, vip) {
+        return Ok(Verdict::Works);
+    }
     Ok(verdict_outside_pools(ipam, service, vip))
+}
+
+/// Returns why a copy must not use `vip`, which the provider of another cluster has chosen.
+fn cause_of_loss(
+    service: &Service,
+    pools: &Pools,
+    record: &AllocationRecord,
+    vip: Vip,
+) -> Option<&'static str> {
+    if !record.is_from_pool || pools.covers(vip) {
+        return None;
+    }
+    // Nodes forget their finding together with a refused address.
+    if service.was_refused(vip) {
+        return Some("no pool of this cluster has it");
+    }
+    // A recovery may bring the ConfigMap last.
+    if pools.is_empty() {
+        return None;
+    }
+    if service.ready().and_then(Ready::occupied_address) == Some(vip) {
+        return Some("another host answers for it");
+    }
+    let outside = service.outside_pools().filter(|it| it.vips.contains(&vip))?;
+    Some(match outside.finding {
+        AddressFinding::Routed => "its route would take traffic from the cluster that has its pool",
+        AddressFinding::OutsideSubnets => "it is in no subnet of the nodes",
+    })
+}
+
+/// Returns whether nodes must not announce `vip`, while a copy waits for another address in its place.
+pub(crate) fn is_lost_by_copy(ipam: &IpamState, known: &KnownService, vip: Vip) -> bool {
+    let (AddressOrigin::Copied(record), Some(pools)) = (origin_for_check(ipam, known), &ipam.pools)
+    else {
+        return false;
+    };
+    let service = &known.service;
+    // A typing error in the ConfigMap neither starts nor ends an announcement.
+    let is_certain = service.was_refused(vip) || is_in_pool_for(pools, service, vip).is_ok();
+    is_certain
+        && known.arrival != Arrival::AppliedAgain
+        && cause_of_loss(service, pools, &record, vip).is_some()
 }
 
 /// Refuses while an invalid pool may be meant to have `vip`: a typing error must not change an address.
@@ -250,8 +303,12 @@ fn is_in_pool_for(pools: &Pools, service: &Service, vip: Vip) -> Result<bool, Re
     }
 }
 
+fn is_placed(ipam: &IpamState, service: &Service, vip: Vip) -> bool {
+    place(service, &[vip], &ipam.known_pools, Modes::default()).is_ok()
+}
+
 fn verdict_outside_pools(ipam: &IpamState, service: &Service, vip: Vip) -> Verdict {
-    if place(service, &[vip], &ipam.known_pools, Modes::default()).is_err() {
+    if !is_placed(ipam, service, vip) {
         return Verdict::Fails("its pool is missing, or is for other namespaces".to_owned());
     }
     verdict_of_nodes(service, vip)

@@ -76,7 +76,10 @@ impl KnownService {
             || service.allocation_record().and_then(|record| record.served_uid).as_ref()
                 == Some(&service.uid)
             || service.ready().is_some_and(may_have_been_announced);
-        let is_copy = has_unrequested_addresses(&service) && (services_synced || !was_served);
+        // Of addresses that no user asks for, a provider refuses only those of a copy.
+        let is_refused = service.refused_addresses().is_some();
+        let is_copy =
+            has_unrequested_addresses(&service) && (services_synced || !was_served || is_refused);
         if service.is_managed && !services_synced && !is_copy {
             owned = accepted_vips(&service).into_iter().collect();
             new_ports = ports_missing_in_status(&service);

@@ -207,6 +207,12 @@ impl KnownPools {
         earlier.find(|valid| valid.pool.prefixes.iter().any(|prefix| prefix.contains(&vip.ip())))
     }
 
+    /// Returns the last version of the ConfigMap that existed; one without pools if none was read.
+    #[must_use]
+    pub fn latest(&self) -> &Pools {
+        &self.latest
+    }
+
     /// Returns whether `vip` is in a pool for `service`. A typing error in a pool changes nothing.
     pub fn admits_address(&self, service: &Service, vip: Vip) -> bool {
         let before_the_error = || self.last_valid.admits_address(service, vip);
@@ -356,6 +362,10 @@ impl KnownPools {
             // A pool may have gained or lost its BGP peer.
             || (self.of(vip).is_some() && self.peers != before.peers)
             || self.refusing_pool(service, vip) != before.refusing_pool(service, vip)
+            // Whether any pool has the address matters only until it is in the status without remark.
+            || ((!service.has_in_status(vip) || service.outside_pools().is_some())
+                && (self.latest.covers(vip), self.latest.is_empty())
+                    != (before.latest.covers(vip), before.latest.is_empty()))
     }
 
     pub(super) fn is_withheld(&self, service: &Service, vip: Vip) -> bool {

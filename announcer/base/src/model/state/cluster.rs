@@ -96,6 +96,7 @@ impl ClusterEvent {
             || !service.used_by_nodes().is_empty()
             || service.pool_record().is_some()
             || !service.control_plane_vips().is_empty()
+            || service.outside_pools().is_some()
             || service.ready().is_some()
             || service.dns_group().is_some();
         // The cloud provider removes what it has written for the addresses of nodes.
