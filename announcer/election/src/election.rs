@@ -26,6 +26,7 @@ mod lease_view;
 mod members;
 mod node_macs;
 pub mod options;
+mod other_clusters;
 mod owner;
 mod peer_vips;
 mod preferred_nodes;
@@ -94,6 +95,8 @@ pub struct HelloElection {
     connectivity: SegmentConnectivity,
     witnesses: Witnesses,
     node_macs: NodeMacs,
+    /// Hosts of other clusters whose hellos are ignored, because they have a name of ours.
+    namesakes: BTreeSet<MacAddress>,
     kernel_probes: BTreeMap<SenderId, KernelProbe>,
     address_probes: AddressProbes,
     duplicates: Duplicates,
@@ -165,6 +168,7 @@ impl HelloElection {
             connectivity: SegmentConnectivity::default(),
             witnesses: Witnesses::default(),
             node_macs: NodeMacs::default(),
+            namesakes: BTreeSet::new(),
             kernel_probes: BTreeMap::new(),
             address_probes: AddressProbes::default(),
             duplicates: Duplicates::new(),

@@ -3,6 +3,7 @@
 use crate::model::affected::{Affected, changed_keys};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use types::address::Vip;
 use types::kubernetes::{NodeName, Service, ServiceKey, ServicePort};
 
@@ -53,6 +54,8 @@ pub enum ReservedAddressEvent {
 pub struct ClusterAddresses {
     /// `None` until they are known.
     nodes: Option<NodeAddresses>,
+    /// The names in `nodes`. Unlike the watched Nodes, these are complete in a large cluster, too.
+    pub node_names: Arc<BTreeSet<NodeName>>,
     awaited: BTreeSet<NodeAddress>,
     api_servers: BTreeSet<IpAddr>,
     control_plane: BTreeSet<IpAddr>,
@@ -70,6 +73,7 @@ impl ClusterAddresses {
         };
         match event {
             ReservedAddressEvent::NodeAddressesChanged(new) => {
+                self.node_names = Arc::new(new.keys().map(|(_, name)| name.clone()).collect());
                 Affected::by_replacing(&mut self.nodes, Some(new), |known, new| {
                     let none = NodeAddresses::new();
                     let [known, new] =

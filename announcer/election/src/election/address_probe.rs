@@ -15,7 +15,8 @@
 //! them on every node, and a kernel with `arp_ignore=0` answers for them. The exception is the address of a node itself, which a
 //! Service may ask for by mistake. Nothing does that with the control-plane address, so a member that answers for it keeps
 //! it, whether it owns it or another manifest configured it.
-//! So does a rival: a member that has the address of a Service in another group.
+//! So does a rival: a member that has the address of a Service in another group. A node of another cluster keeps it
+//! like any other host.
 //!
 //! Addresses of a previous owner are installed at once, and probed then: the owner may have left one to another host.
 
@@ -156,6 +157,8 @@ struct AddressProbe {
     left_to: Option<MacAddress>,
     /// Member that the address was last left to.
     left_to_member: Option<MacAddress>,
+    /// Another cluster has the address, so one silent round may only be its failover.
+    needs_second_silence: bool,
     is_reported: bool,
 }
 
@@ -168,6 +171,8 @@ pub(super) enum Responder {
     Rival(MacAddress),
     /// A gateway, for an address that is not known to be its own.
     Router(MacAddress),
+    /// A node of another cluster, for the address of a Service.
+    OtherCluster(MacAddress),
     /// Any other host.
     UnknownHost(MacAddress),
 }
@@ -175,9 +180,11 @@ pub(super) enum Responder {
 impl Responder {
     const fn mac(self) -> MacAddress {
         match self {
-            Self::Member(mac) | Self::Rival(mac) | Self::Router(mac) | Self::UnknownHost(mac) => {
-                mac
-            }
+            Self::Member(mac)
+            | Self::Rival(mac)
+            | Self::Router(mac)
+            | Self::OtherCluster(mac)
+            | Self::UnknownHost(mac) => mac,
         }
     }
 }
@@ -295,13 +302,14 @@ impl AddressProbes {
     /// soon.
     pub(super) fn mark_as_member(&mut self, macs: &BTreeSet<MacAddress>, now: Time) {
         for probe in self.probes.values_mut() {
-            if let Some(Responder::UnknownHost(mac)) = probe.answered
+            if let Some(Responder::UnknownHost(mac) | Responder::OtherCluster(mac)) = probe.answered
                 && macs.contains(&mac)
             {
                 probe.answered = Some(Responder::Member(mac));
                 probe.spacing = ADDRESS_PROBE_SPACING;
             }
             if probe.left_to.take_if(|mac| macs.contains(mac)).is_some() {
+                probe.needs_second_silence = false;
                 // The late answer did not come from a slow host.
                 probe.spacing = ADDRESS_PROBE_SPACING;
                 probe.begin(Round::All, now + MEMBER_RETRY_DELAY);
@@ -447,6 +455,7 @@ impl AddressProbe {
             refuted: BTreeSet::new(),
             left_to: None,
             left_to_member: None,
+            needs_second_silence: false,
             is_reported: false,
         }
     }
@@ -534,6 +543,11 @@ impl AddressProbe {
         let may_be_former_owner = self.may_have_former_owner(now, context);
         let is_of_node = context.nodes.contains(&vip.ip());
         match (self.round, self.answered.take()) {
+            (Round::All, None) if self.needs_second_silence => {
+                self.needs_second_silence = false;
+                self.refuted.clear();
+                self.begin(Round::All, now + UNKNOWN_HOST_RETRY_DELAY);
+            }
             (Round::All, None) => return true,
             (Round::All, Some(responder)) => self.begin(Round::Host(responder.mac()), now),
             (Round::Host(mac), None) => self.refute(now, mac),
@@ -549,7 +563,9 @@ impl AddressProbe {
                 let latest = self.started_at + context.fence_time + MEMBER_RELEASE_GRACE;
                 self.begin(Round::All, (now + delay).min(latest));
             }
-            (Round::Host(_), Some(Responder::UnknownHost(mac))) if may_be_former_owner => {
+            (Round::Host(_), Some(Responder::UnknownHost(mac) | Responder::OtherCluster(mac)))
+                if may_be_former_owner =>
+            {
                 self.left_to = Some(mac);
                 self.begin(Round::All, now + NEW_HOST_RETRY_DELAY);
             }
@@ -590,6 +606,11 @@ impl AddressProbe {
 
     /// Waits before an address that is in use is probed again.
     fn leave_to(&mut self, now: Time, responder: Responder, conflicts: &mut Conflicts) {
+        self.needs_second_silence = matches!(responder, Responder::OtherCluster(_));
+        if self.needs_second_silence {
+            // The address may move back to a node that has given it up before.
+            self.refuted.clear();
+        }
         if let Responder::Rival(mac) = responder {
             // Evenly spaced, because the first address that is found free has all others of that rival probed.
             conflicts.last_turn = conflicts.last_turn + RETRY_DELAY_PER_CONFLICT;

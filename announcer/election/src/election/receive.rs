@@ -94,6 +94,7 @@ impl HelloElection {
             };
         // E9, E44
         if is_of_other_group || self.has_a_name_of_ours_in_another_cluster(&hello, mac) {
+            self.note_namesake(&hello, mac);
             self.on_other_frame(now, mac);
             return;
         }
@@ -103,6 +104,7 @@ impl HelloElection {
         }
         // Another process on this node proves nothing about the segment.
         if hello.sender.node == self.options.sender.node {
+            self.note_namesake(&hello, mac);
             return;
         }
         let may_be_guest = self.may_be_guest(mac)
@@ -124,7 +126,9 @@ impl HelloElection {
             self.members.record_false_positive(id, now);
         }
         if let Some(member) = self.members.get(id) {
-            self.address_probes.mark_as_member(&member.macs, now);
+            if self.is_of_this_cluster(member.candidate_groups) || !self.is_in_other_cluster(mac) {
+                self.address_probes.mark_as_member(&member.macs, now);
+            }
             // A node whose own frames are lost must not take over: it would hold the Lease, and no client would reach it.
             if member.receives_us && !may_be_guest {
                 self.on_witness(now);
@@ -413,15 +417,16 @@ impl HelloElection {
             self.on_frame(now, mac);
         }
         let responder = self.responder(now, ip, mac);
-        let is_member = self.is_member(mac);
+        let sends_hellos = self.is_member(mac);
+        let is_member = sends_hellos && !matches!(responder, Responder::OtherCluster(_));
         // For a VIP a switch may answer in the name of an owner that is gone (RFC 9161).
-        let may_be_switch = is_member && self.is_wanted_vip(ip);
+        let may_be_switch = sends_hellos && self.is_wanted_vip(ip);
         if !may_be_switch && !self.may_be_guest(mac) {
             self.witnesses.on_neighbor(now, ip, mac);
             self.on_witness(now);
         }
         if self.address_probes.on_answer(ip, responder) && !is_member {
-            if matches!(responder, Responder::UnknownHost(_)) {
+            if matches!(responder, Responder::UnknownHost(_) | Responder::OtherCluster(_)) {
                 self.node_macs.queue_identification(now, mac, &self.interface);
             }
             // The host that has answered may be a member that was not heard yet, and that has not heard this
@@ -446,7 +451,9 @@ impl HelloElection {
             _ if self.address_probes.verify_late_answer(now, vip, responder) => {}
             _ if gratuitous => self.on_announcement(now, vip, mac, is_member),
             Responder::Member(_) | Responder::Rival(_) => {}
-            Responder::Router(_) | Responder::UnknownHost(_) => self.on_late_answer(now, vip, mac),
+            Responder::Router(_) | Responder::UnknownHost(_) | Responder::OtherCluster(_) => {
+                self.on_late_answer(now, vip, mac)
+            }
         }
     }
 
@@ -460,6 +467,8 @@ impl HelloElection {
         let can_ping = self.interface.ping_sources.of_family(Family::of(ip)).is_some();
         if Vip::new(ip).is_ok_and(|vip| self.rival(now, vip, mac).is_some()) {
             Responder::Rival(mac)
+        } else if self.is_vip_of_services(ip) && self.is_in_other_cluster(mac) {
+            Responder::OtherCluster(mac)
         } else if self.is_member(mac) || self.node_macs.is_node(mac) {
             Responder::Member(mac)
         } else if self.node_macs.is_gateway(mac)
@@ -526,6 +535,12 @@ impl HelloElection {
 
     fn is_wanted_vip(&self, ip: IpAddr) -> bool {
         Vip::new(ip).is_ok_and(|vip| self.index.groups_of(vip).next().is_some())
+    }
+
+    /// The control-plane address is left to any member that answers, so its cluster does not matter.
+    fn is_vip_of_services(&self, ip: IpAddr) -> bool {
+        let Ok(vip) = Vip::new(ip) else { return false };
+        self.index.groups_of(vip).any(|group_id| !self.is_control_plane_group(group_id))
     }
 
     pub(super) fn owned_group_of_vip(&self, vip: Vip) -> Option<GroupId> {

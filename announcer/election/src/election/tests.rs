@@ -5,6 +5,7 @@ mod control_plane;
 mod former_owner;
 mod lost_hellos;
 mod network;
+mod other_clusters;
 mod peer_vips;
 mod preferred_nodes;
 mod process_pairs;

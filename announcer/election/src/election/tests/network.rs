@@ -104,7 +104,7 @@ impl SimulatedNetwork {
         self.restart_as(number, sender);
     }
 
-    fn restart_as(&mut self, number: u8, sender: Sender) {
+    pub(super) fn restart_as(&mut self, number: u8, sender: Sender) {
         let index = usize::from(number);
         self.nodes[index].election = HelloElection::new(options(number, sender));
         self.start(index);
