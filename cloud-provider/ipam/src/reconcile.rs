@@ -5,7 +5,7 @@ use crate::decide::cloud::decide_with_cloud;
 use crate::decide::decision::ServiceDecision;
 use crate::decide::edits::second_family_shortage;
 use crate::decide::moves::has_outdated_pool_record;
-use crate::decide::node_pools::kept_node_pool;
+use crate::decide::node_pools::{kept_node_pool, node_pool_before_cleanup};
 use crate::decide::occupied_addresses::{occupied_address, replacement_for};
 use crate::decide::outside_pool::{outside_pool_addresses, outside_pool_message};
 use crate::decide::pool_marks::pool_mark_edit;
@@ -47,8 +47,9 @@ pub fn reconcile(ipam: &mut IpamState) -> &Plan {
         return &ipam.plan;
     }
     release_forbidden_addresses(ipam);
+    let mut first = take_returning_to_nodes(ipam).into_iter();
     let mut postponed = BTreeSet::new();
-    while let Some(key) = next_to_reconcile(ipam, &mut postponed) {
+    while let Some(key) = first.next().or_else(|| next_to_reconcile(ipam, &mut postponed)) {
         reserve_occupied_address(ipam, &key);
         let Some(known) = ipam.services.get(&key) else { continue };
         let (decision, need) = decide_with_cloud(ipam, known, decide_for_service(ipam, known));
@@ -66,6 +67,16 @@ pub fn reconcile(ipam: &mut IpamState) -> &Plan {
         apply_decision(ipam, &key, decision);
     }
     &ipam.plan
+}
+
+/// After `kubectl vip cleanup` no status holds the ports of the nodes. The Services that had them come first.
+fn take_returning_to_nodes(ipam: &mut IpamState) -> Vec<ServiceKey> {
+    let Some(pools) = &ipam.pools else { return Vec::new() };
+    let is_returning = |key: &ServiceKey| {
+        let known = ipam.services.get(key);
+        known.is_some_and(|known| node_pool_before_cleanup(&known.service, pools).is_some())
+    };
+    ipam.to_reconcile.extract_if(.., is_returning).collect()
 }
 
 /// Services whose request was removed come last, because the refusals of the others show who asks for their addresses.

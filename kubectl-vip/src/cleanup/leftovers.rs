@@ -8,8 +8,8 @@ use serde_json::{Map, Value, json};
 use std::net::IpAddr;
 use types::allocation_record::UserRequest;
 use types::annotations::{
-    ALLOCATION, CLEANUP_FINALIZER, CLUSTER, CONTROL_PLANE_ADDRESS, EPOCH, FENCE, FIELD_MANAGER,
-    LOADBALANCER_IPS, OWNED, PROBLEM, RENEWED, SUBNETS, VIP_HOST,
+    ALLOCATED_FROM, ALLOCATION, CLEANUP_FINALIZER, CLUSTER, CONTROL_PLANE_ADDRESS, EPOCH, FENCE,
+    FIELD_MANAGER, LOADBALANCER_IPS, OWNED, PROBLEM, RENEWED, SUBNETS, VIP_HOST,
 };
 use types::kubernetes::{ObjectKey, Service};
 use types::ready::{Problem, Ready};
@@ -109,6 +109,12 @@ fn annotation_changes(object: &Value, service: &Service) -> Map<String, Value> {
     // A tool may have removed the annotation, so that only the spec has the address.
     if present.get(LOADBALANCER_IPS).is_none() && service.has_spec_of_provider() {
         changes.insert(LOADBALANCER_IPS.to_owned(), json!(service.load_balancer_ip));
+    }
+    // Only the status says that a Service has the addresses of nodes.
+    if let Some(on_nodes) = service.node_pool()
+        && present.get(ALLOCATED_FROM).and_then(Value::as_str) != Some(&on_nodes.pool)
+    {
+        changes.insert(ALLOCATED_FROM.to_owned(), json!(on_nodes.pool));
     }
     changes.extend(served_record(service).map(|text| (ALLOCATION.to_owned(), json!(text))));
     // Without the statuses, the record decides between two Services with one address and port.

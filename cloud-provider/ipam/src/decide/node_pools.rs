@@ -9,7 +9,7 @@ use crate::state::free_addresses::Reserver;
 use crate::state::node_state::recorded_ports;
 use crate::state::pool_choice::invalid_pool_refusal;
 use crate::state::refusal::Refusal;
-use crate::state::request::pool_request;
+use crate::state::request::{allocated_from, pool_request};
 use crate::state::{IpamState, Isolation};
 use std::collections::BTreeSet;
 use types::address::Vip;
@@ -29,7 +29,9 @@ pub(crate) fn present_node_pool(
     pools: &Pools,
 ) -> Result<Option<Allocation>, Refusal> {
     let Some(name) = service.node_pool().map(|record| record.pool.as_str()) else {
-        return Ok(None);
+        let former = node_pool_before_cleanup(service, pools);
+        let usable = former.filter(|pool| check_node_ports(ipam, service, pool).is_ok());
+        return Ok(usable.map(Allocation::on_nodes));
     };
     if pool_request(service).is_some_and(|request| request.name != name) {
         return Ok(None);
@@ -50,6 +52,23 @@ pub(crate) fn present_node_pool(
     }
     check_node_ports(ipam, service, pool)?;
     Ok(Some(Allocation::on_nodes(pool)))
+}
+
+/// Returns the pool of node addresses that `kubectl vip cleanup` has noted when it removed the status.
+/// Tenants can write that annotation, so it counts only for a pool that the Service could request.
+pub(crate) fn node_pool_before_cleanup<'a>(
+    service: &Service,
+    pools: &'a Pools,
+) -> Option<&'a Pool> {
+    let name = allocated_from(service)?;
+    if service.node_pool().is_some()
+        || service.allocation_record().is_some()
+        || pool_request(service).is_some_and(|request| request.name != name)
+    {
+        return None;
+    }
+    let pool = pools.named(name)?.as_ref().ok()?;
+    if pool.node_pool.is_some() && pool.rules.admits(service) { Some(pool) } else { None }
 }
 
 /// Checks that `service` may have its ports on the nodes of `pool`.

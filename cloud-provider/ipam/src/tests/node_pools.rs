@@ -432,3 +432,26 @@ fn no_annotation_keeps_the_addresses_for_a_port_that_is_not_allowed() {
         assert_eq!(fixture.status(&web), "");
     }
 }
+
+#[test]
+fn service_gets_the_nodes_again_after_a_cleanup_unless_it_may_not_or_asks_for_another_pool() {
+    let lan = ("pool-lan", "{addresses: 10.0.0.1-10.0.0.9, priority: 1}");
+    let closed = (POOL.0, "{addresses: nodes, kube-proxy-mode: nftables, namespaces: [other]}");
+    for (pools, request, is_on_nodes) in [
+        (&[POOL, lan][..], None, true),
+        // The other Service comes first by name, and has no other pool.
+        (&[POOL], None, true),
+        (&[closed, lan], None, false),
+        (&[POOL, lan], Some("lan"), false),
+    ] {
+        let mut fixture = Fixture::new(pools);
+        let mut traefik = service("shop", "traefik");
+        allocation(&mut traefik).allocated_from = Some("hosts".to_owned());
+        allocation(&mut traefik).pool = request.map(str::to_owned);
+        fixture.provider.store(service("shop", "a-pending"));
+        let key = fixture.provider.store(traefik);
+        fixture.settle();
+        assert_eq!(fixture.provider.service(&key).node_pool().is_some(), is_on_nodes, "{pools:?}");
+        assert_eq!(fixture.provider.addresses(&key).is_empty(), is_on_nodes, "{pools:?}");
+    }
+}
