@@ -23,6 +23,7 @@ use types::placement::{Placement, place};
 use types::pools::Pool;
 use types::ready::Ready;
 use types::reason::Reason;
+use types::renumbering::with_command;
 use types::text::short_list;
 
 /// The links, in the order of the chain.
@@ -513,9 +514,12 @@ fn add_findings_of_doctor(service: &ServiceFacts, chain: &mut Chain) {
             "conflict" => (LinkName::Address, Reason::AddressConflict),
             _ => (LinkName::Routes, Reason::NotAnnounced),
         };
-        chain.add(
-            name,
-            Link::new(level, reason, format!("{}: {}", finding.message, finding.remedy)),
-        );
+        let mut message = format!("{}: {}", finding.message, finding.remedy);
+        // The condition of a later version has the command already.
+        let has_condition = chain.links.get(&name).is_some_and(|link| link.is(reason));
+        if reason == Reason::OutsideSubnets && !has_condition {
+            message = with_command(&message, &service.service, None);
+        }
+        chain.add(name, Link::new(level, reason, message));
     }
 }

@@ -27,6 +27,7 @@ mod replaced;
 pub mod restart_routes;
 mod route_delay;
 mod route_withdrawal;
+mod router_anycast;
 pub mod routes;
 pub mod service_eligibility;
 mod service_plan;

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use types::address::{MacAddress, Vip};
 use types::kubernetes::{NodeName, Service, ServiceKey};
 use types::reason::Reason;
+use types::renumbering::with_command;
 use types::state_machine::StateMachine;
 
 /// Shortest time between two Events about the same address conflict.
@@ -97,8 +98,8 @@ impl OwnershipReporter {
                     Duration::ZERO,
                 );
             }
-            ElectionEvent::AddressConflict { ip, mac, .. } => {
-                self.report_conflict(interface, *ip, *mac, state)
+            ElectionEvent::AddressConflict { ip, mac, is_confirmed } => {
+                self.report_conflict(interface, *ip, *mac, *is_confirmed, state)
             }
             ElectionEvent::AddressInOtherGroup { ip, mac } => {
                 self.add_to_log_batch(LogKind::AddressInOtherGroup(interface, *mac), ip);
@@ -180,6 +181,7 @@ impl OwnershipReporter {
         interface: InterfaceName,
         ip: IpAddr,
         mac: MacAddress,
+        is_confirmed: bool,
         state: &PlannerState,
     ) {
         let now = Instant::now();
@@ -197,14 +199,19 @@ impl OwnershipReporter {
         let has_address =
             |service: &&Service| state.vips_of(service).iter().any(|vip| vip.ip() == ip);
         for service in state.common.cluster.services().filter(has_address) {
+            let mut message = format!(
+                "{ip} is in use by {mac}, which is not a node of this cluster: give the Service another address, or \
+                 remove it from that host"
+            );
+            // An address that this node goes on announcing would come back from the status.
+            if is_confirmed {
+                message = with_command(&message, service, None);
+            }
             self.recorder.record(EventRequest {
                 subject: subject(service, &ip.to_string()),
                 severity: Severity::Warning,
                 reason: Reason::AddressConflict,
-                message: format!(
-                    "{ip} is in use by {mac}, which is not a node of this cluster: give the Service another address, or \
-                     remove it from that host"
-                ),
+                message,
             });
         }
     }

@@ -11,6 +11,7 @@ use types::node_status::{AddressStatus, VipGroupStatus};
 use types::pools::PeerAddress;
 use types::ready::Ready;
 use types::reason::Reason;
+use types::renumbering::with_command;
 use types::text::short_list;
 
 impl Subject<'_> {
@@ -210,7 +211,10 @@ fn owner_by_nodes(
             "{owner} has not configured {address}, usually because another host answers for it: \
              use another address, or find that host with kubectl vip doctor"
         );
-        return Link::fails(Reason::AddressConflict, message);
+        return Link::fails(
+            Reason::AddressConflict,
+            with_command(&message, &subject.facts.service, None),
+        );
     }
     if group.owner_silent {
         let message =

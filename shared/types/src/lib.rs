@@ -30,6 +30,7 @@ mod port;
 pub mod port_mapping;
 pub mod ready;
 pub mod reason;
+pub mod renumbering;
 pub mod serde_map_as_pairs;
 pub mod settings;
 pub mod spelling;

@@ -80,7 +80,13 @@ impl Problem {
 /// Returns the message about an address of another host, which [`Ready::occupied_address`] reads.
 #[must_use]
 pub fn occupied_message(vip: Vip) -> String {
-    format!("{OCCUPIED_PREFIX}{vip}: use another address")
+    format!("{}: use another address", occupied_cause(vip))
+}
+
+/// Returns the beginning of such a message, which a colon and any remedy may follow.
+#[must_use]
+pub fn occupied_cause(vip: Vip) -> String {
+    format!("{OCCUPIED_PREFIX}{vip}")
 }
 
 impl Ready {
@@ -132,7 +138,9 @@ impl Ready {
         let problem = self.problem()?;
         let mut text = format!("{}:", problem.reason);
         let mut line_len = text.len();
-        for word in problem.text().split(' ') {
+        let mut parts = problem.text().splitn(2, " kubectl patch ");
+        let sentences = parts.next().unwrap_or_default();
+        for word in sentences.split(' ') {
             if line_len + word.len() >= ANNOTATION_WIDTH {
                 text.push('\n');
                 line_len = 0;
@@ -141,6 +149,11 @@ impl Ready {
             }
             text.push_str(word);
             line_len += word.len() + 1;
+        }
+        // The command has to work when it is copied from there.
+        if let Some(arguments) = parts.next() {
+            text.push_str("\nkubectl patch ");
+            text.push_str(&arguments.replacen(" -p ", " -p \\\n", 1));
         }
         Some(text)
     }
@@ -208,6 +221,16 @@ mod tests {
             "NoPool: add one"
         );
         assert_eq!(Ready::Announced.annotation(), None);
+    }
+
+    #[test]
+    fn command_stands_on_lines_of_its_own_in_the_annotation() {
+        let ready =
+            not_announced("dead. For another address, run: kubectl patch service a -n b -p '{}'");
+        assert_eq!(
+            ready.annotation().unwrap(),
+            "NoAddress: dead. For another address, run:\nkubectl patch service a -n b -p \\\n'{}'"
+        );
     }
 
     #[test]

@@ -104,7 +104,13 @@ impl KnownSubnets {
 
     /// Returns whether any node has published a subnet that contains `vip`.
     pub fn contains(&self, vip: Vip) -> bool {
-        with_supernets(IpNet::from(vip.ip())).any(|subnet| self.by_subnet.contains_key(&subnet))
+        self.containing(vip).next().is_some()
+    }
+
+    /// Returns the published subnets that contain `vip`.
+    pub fn containing(&self, vip: Vip) -> impl Iterator<Item = IpNet> {
+        let all = (!self.is_empty()).then(|| with_supernets(IpNet::from(vip.ip())));
+        all.into_iter().flatten().filter(|subnet| self.by_subnet.contains_key(subnet))
     }
 
     /// Returns whether `vip` is the first or last address of a published IPv4 subnet. A /31 has no such addresses (RFC 3021).

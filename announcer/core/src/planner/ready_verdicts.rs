@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use types::kubernetes::{NodeName, Service, ServiceKey};
 use types::ready::{Problem, Ready, occupied_message};
 use types::reason::Reason;
+use types::renumbering::with_command;
 
 /// The condition that a Service should have.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +70,11 @@ impl Evidence<'_> {
         classified: &ClassifiedServices<'s>,
     ) -> Vec<(&'s Service, Verdict)> {
         let mut verdicts = Vec::new();
-        let mut add = |service, verdict: Option<Verdict>| {
+        let mut add = |service: &'s Service, mut verdict: Option<Verdict>| {
+            // This comes before all else, because the cloud provider replaces the address for it.
+            if let Some(warning) = classified.partly_occupied.get(&service.key) {
+                verdict = verdict.map(|_| Verdict::not_announced(warning));
+            }
             verdicts.extend(verdict.map(|verdict| (service, verdict)));
         };
         for eligible in &classified.announced {
@@ -99,6 +104,7 @@ impl Evidence<'_> {
                 .find(|vip| state.ownership.has_conflict(*vip) && !owned.vips.contains(vip))
         {
             let message = format!("{}, or remove it from that host", occupied_message(vip));
+            let message = with_command(&message, eligible.service, None);
             let problem = Problem::new(Reason::AddressConflict, &message);
             return Some(Verdict::immediate(Ready::NotAnnounced(Box::new(problem))));
         }

@@ -16,10 +16,10 @@ use crate::planner::admission::{HostAddresses, admitted_vips};
 use crate::planner::candidates;
 use crate::planner::sharing::{self, Requester};
 use crate::planner::state::PlannerState;
-use crate::planner::{proxy_wait, shared_routes};
+use crate::planner::{proxy_wait, router_anycast, shared_routes};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use types::kubernetes::{NodeHealth, NodeName, Service, TrafficPolicy};
+use types::kubernetes::{NodeHealth, NodeName, Service, ServiceKey, TrafficPolicy};
 
 /// Services sorted by whether they are announced.
 #[derive(Default)]
@@ -32,6 +32,8 @@ pub(super) struct ClassifiedServices<'a> {
     pub(super) not_announced: Vec<(&'a Service, NotAnnouncedReason)>,
     /// Announced Services with a shared address of which no node serves all Services, with the warning.
     pub(super) without_common_node: Vec<(&'a Service, ServiceWarning)>,
+    /// Services that go on without an address that belongs to the routers, with the warning.
+    pub(super) partly_occupied: BTreeMap<&'a ServiceKey, ServiceWarning>,
 }
 
 /// Sorts `services`, which are in the order of their keys. Others must not have an address or name in common with them.
@@ -44,13 +46,26 @@ pub(super) fn classify_services<'a>(
     let (mut classified, mut requesters) = (ClassifiedServices::default(), Vec::new());
     let state = &all.common;
     let host = HostAddresses::new(state, config);
+    let mut admitted = Vec::new();
     for service in services {
         match admitted_vips(service, &host, all, config) {
-            Ok(vips) => {
-                requesters.push(Requester::new(service, vips, eligible_nodes(service, state), all))
-            }
+            Ok(vips) => admitted.push((service, vips)),
             Err(reason) => classified.not_announced.push((service, reason)),
         }
+    }
+    let occupied = router_anycast::occupied_vips(&admitted, state, config);
+    for (service, mut vips) in admitted {
+        if let Some(vip) = vips.iter().copied().find(|vip| occupied.contains(vip)) {
+            let report = router_anycast::report(service, vip);
+            vips.retain(|vip| !occupied.contains(vip));
+            if vips.is_empty() {
+                let reason = NotAnnouncedReason::AddressMissing(Box::new(report));
+                classified.not_announced.push((service, reason));
+                continue;
+            }
+            classified.partly_occupied.insert(&service.key, report.warning);
+        }
+        requesters.push(Requester::new(service, vips, eligible_nodes(service, state), all));
     }
     let mut conflicts = sharing::conflicts(&requesters, state.cluster.tenant_rules.is_on());
     requesters.retain(|requester| {

@@ -23,6 +23,7 @@ use types::kubernetes::Service;
 use types::message_formats::NO_ADDRESS_PREFIX;
 use types::ready::occupied_message;
 use types::reason::Reason;
+use types::renumbering::with_command;
 use types::text::short_list;
 
 /// Number of the nodes that say so if none has the interface for Services. More would only write the same.
@@ -50,9 +51,10 @@ pub(super) fn warnings(
         for eligible in classified.announced.iter().chain(&classified.without_endpoints) {
             let in_use = probe_rule
                 .address_in_use(eligible)
-                .map(occupied_message)
+                .map(|vip| with_command(&occupied_message(vip), eligible.service, None))
                 .map(ServiceWarning::NoAddress);
-            add(eligible.service, &mut in_use.into_iter());
+            let anycast = classified.partly_occupied.get(&eligible.service.key).cloned();
+            add(eligible.service, &mut in_use.into_iter().chain(anycast));
         }
         for (service, warning) in &classified.without_common_node {
             add(service, &mut std::iter::once(warning.clone()));
@@ -256,9 +258,10 @@ pub(super) fn outside_subnets_warning(
         format!("they are in {}", short_list(&subnets))
     };
     let message = format!(
-        "{vip} is in no subnet of the nodes ({known}), so clients send its traffic to their router: correct the pool and \
-         create the Service again, request an address of the nodes' subnet, or give the pool a gateway"
+        "{vip} is in no subnet of the nodes ({known}), so clients send its traffic to their router: correct the pool, \
+         request an address of the nodes' subnet, or give the pool a gateway"
     );
+    let message = with_command(&message, eligible.service, None);
     Some(ServiceWarning::OfFeature { reason: Reason::OutsideSubnets, message })
 }
 

@@ -13,6 +13,7 @@ mod outside_pools;
 mod pool_edits;
 mod ready;
 mod restart_checks;
+mod router_anycast;
 mod service_report;
 
 use super::*;

@@ -9,12 +9,12 @@ use crate::state::request::allocated_from;
 use crate::state::sorted_vec_set::SortedVecSet;
 use types::address::Vip;
 use types::allocation_record::AllocationRecord;
-use types::annotations::LOADBALANCER_IPS;
 use types::kubernetes::Service;
 use types::placement::known_pools::{KnownPools, Obstacle};
 use types::placement::place;
 use types::placement::settings::Modes;
 use types::pools::Pools;
+use types::renumbering::with_command;
 
 pub(crate) fn outside_pool_addresses(
     ipam: &IpamState,
@@ -96,21 +96,20 @@ pub(crate) fn outside_pool_message(
     let service = &known.service;
     let addresses: Vec<_> = known.outside_pool.iter().map(ToString::to_string).collect();
     let addresses = addresses.join(" and ");
-    let remedy = format!(
-        "remove the annotation {LOADBALANCER_IPS} and spec.loadBalancerIP to get another address"
-    );
     let vips = Vec::from_iter(known.outside_pool.iter().copied());
     if let Err(Obstacle::PoolUnknown(vip)) = place(service, &vips, known_pools, Modes::default())
         && known_pools.name_of(vip).is_none()
     {
-        return Some(format!(
-            "the Service is not announced, because no pool has {addresses} any more: restore the pool, or {remedy}"
-        ));
+        let message = format!(
+            "the Service is not announced, because no pool has {addresses} any more: restore the pool"
+        );
+        return Some(with_command(&message, service, Some(pools)));
     }
     let pool = match pools.for_namespace(&service.key.namespace) {
         _ if pools.has_named() => "in a pool that it may use".to_owned(),
         Some(Ok(pool)) => format!("in {}", pool.key),
         _ => "in any pool".to_owned(),
     };
-    Some(format!("the Service keeps {addresses}, no longer {pool}: {remedy}"))
+    let message = format!("the Service keeps {addresses}, no longer {pool}");
+    Some(with_command(&message, service, Some(pools)))
 }

@@ -235,6 +235,6 @@ fn unmet_pool(service: &Service, pools: &Pools, addresses: &[AddressRequest]) ->
 fn overridden_message(annotation: &str, value: &str) -> String {
     format!(
         "annotation {annotation} requests {value:?}, but the present address takes precedence: remove that annotation, \
-         or remove {LOADBALANCER_IPS} and spec.loadBalancerIP to move the Service"
+         or remove {LOADBALANCER_IPS} and spec.loadBalancerIP in one edit to move the Service"
     )
 }

@@ -178,7 +178,7 @@ fn effect_on(
             rule: Rule::AddressKept,
             key: Some(pool.key.clone()),
             outcome: "will keep an address outside the pool".to_owned(),
-            detail: ", and the pool goes on announcing it: remove the Service's annotation and spec.loadBalancerIP to assign another one".to_owned(),
+            detail: ", and the pool goes on announcing it: remove the Service's annotation and spec.loadBalancerIP in one edit to assign another one".to_owned(),
         };
         return Some((effect, vips));
     }

@@ -243,7 +243,7 @@ fn services_outside_pool(ipam: &IpamState) -> Vec<Finding> {
         };
         let outside = if pool.is_some() { "outside the pool" } else { "outside all pools" };
         let message = format!(
-            "{count} {outside} ({}): remove {whose} annotation and spec.loadBalancerIP to assign another one",
+            "{count} {outside} ({}): remove {whose} annotation and spec.loadBalancerIP in one edit to assign another one",
             join_names(&services)
         );
         Finding { rule: Rule::AddressKept, key: pool.map(str::to_owned), message }

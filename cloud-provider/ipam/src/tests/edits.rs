@@ -109,7 +109,7 @@ fn shrunk_pool_keeps_addresses_and_warns() {
         plan.outside_pool.into_iter().collect::<Vec<_>>(),
         [(
             keys[0].clone(),
-            "the Service keeps 10.0.0.8, no longer in cidr-global: remove the annotation kube-vip.io/loadbalancerIPs and spec.loadBalancerIP to get another address".to_owned()
+            r#"the Service keeps 10.0.0.8, no longer in cidr-global. For another address from the pool, run: kubectl patch service a -n shop -p '{"metadata":{"annotations":{"kube-vip.io/loadbalancerIPs":null}},"spec":{"loadBalancerIP":null}}'"#.to_owned()
         )]
     );
     assert_eq!(fixture.addresses(&keys[0]), "10.0.0.8");

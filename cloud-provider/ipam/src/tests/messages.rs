@@ -3,7 +3,7 @@
 use crate::reconcile::reconcile;
 use crate::state::IpamState;
 use crate::state::event::Event;
-use crate::tests::cluster::{IpamFixture, annotated, service};
+use crate::tests::cluster::{IpamFixture, allocation, annotated, metallb, pools_seen, service};
 use types::address::Family;
 use types::kubernetes::{FamilyPolicy, ObjectKey, Service};
 
@@ -120,4 +120,25 @@ fn refusal_names_the_conflicting_service() {
         refusal(&[], &[annotated("lab", "dns", "10.0.0.1")], annotated("shop", "web", "10.0.0.1")),
         "StaticConflict: 10.0.0.1 port 80/TCP is used by Service lab/dns: use another address or port, or remove it from that Service"
     );
+}
+
+#[test]
+fn command_for_another_address_removes_every_request_that_would_bring_the_old_one_back() {
+    let mut fixture = IpamFixture::with_pools(&[("pool-old", "addresses: 10.0.0.1")]);
+    let mut web = service("shop", "web");
+    allocation(&mut web).pool = Some("old".to_owned());
+    allocation(&mut web).metallb_ips = Some(metallb("loadBalancerIPs", "10.0.0.1"));
+    web.options.external_ips = ["10.0.0.1".parse().unwrap()].into();
+    let key = fixture.store(web);
+    fixture.settle();
+    fixture.ipam.apply(pools_seen(&[("pool-new", "addresses: 10.9.0.1")]));
+    let message = &fixture.settle().outside_pool[&key];
+    let (_, patch) = message.split_once(" run: kubectl patch service web -n shop -p ").unwrap();
+    let expected = serde_json::json!({
+        "metadata": {"annotations": {
+            "kube-vip.io/loadbalancerIPs": null, "kube-vip.io/pool": null, "metallb.io/loadBalancerIPs": null,
+        }},
+        "spec": {"externalIPs": null, "loadBalancerIP": null},
+    });
+    assert_eq!(patch, format!("'{expected}'"));
 }

@@ -13,6 +13,7 @@ use crate::placement::kept_addresses::KeptAddresses;
 use crate::pools::{
     NAMED_POOL_PREFIX, NamedPeer, ParsePoolsError, PoolAnnouncement, PoolRules, Pools, pool_name,
 };
+use crate::renumbering::with_command;
 use crate::tenants::REQUEST_ANOTHER;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -362,8 +363,7 @@ impl KnownPools {
             // A pool may have gained or lost its BGP peer.
             || (self.of(vip).is_some() && self.peers != before.peers)
             || self.refusing_pool(service, vip) != before.refusing_pool(service, vip)
-            // Whether any pool has the address matters only until it is in the status without remark.
-            || ((!service.has_in_status(vip) || service.outside_pools().is_some())
+            || (may_be_reported_outside_pools(service, vip)
                 && (self.latest.covers(vip), self.latest.is_empty())
                     != (before.latest.covers(vip), before.latest.is_empty()))
     }
@@ -408,14 +408,20 @@ impl KnownPools {
             ),
             (Answer::Found, None, Some(record)) if self.latest.named(&record.pool).is_none() => (
                 format!("the ConfigMap {config_map} has no key {NAMED_POOL_PREFIX}{} any more", record.pool),
-                format!("restore that key, {or_defaults}"),
+                with_command(&format!("restore that key, {or_defaults}"), service, Some(&self.latest)),
             ),
             (Answer::Found, None, _) => (
                 format!("no pool of the ConfigMap {config_map} has it now"),
-                format!("add it to its pool again, {or_defaults}"),
+                with_command(&format!("add it to its pool again, {or_defaults}"), service, Some(&self.latest)),
             ),
         };
         let cause = format!("{vip} is from a pool with announcement fields, but {cause}");
         NodeProblem::not_announced(cause, remedy)
     }
+}
+
+/// Returns whether `service` has the condition `kube-vip.io/OutsidePools`, or may get it for `vip`.
+fn may_be_reported_outside_pools(service: &Service, vip: Vip) -> bool {
+    service.outside_pools().is_some()
+        || (!service.has_in_status(vip) && service.has_in_allocation_record(vip))
 }

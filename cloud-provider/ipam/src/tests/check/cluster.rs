@@ -135,7 +135,7 @@ fn addresses_left_outside_all_pools_are_a_warning() {
         ),
         expected(
             Rule::AddressKept,
-            "cidr-global: 1 Service keeps an address outside the pool (shop/a 192.0.2.1): remove its annotation and spec.loadBalancerIP to assign another one"
+            "cidr-global: 1 Service keeps an address outside the pool (shop/a 192.0.2.1): remove its annotation and spec.loadBalancerIP in one edit to assign another one"
         )
     );
     assert_eq!(
@@ -146,7 +146,7 @@ fn addresses_left_outside_all_pools_are_a_warning() {
         ),
         expected(
             Rule::AddressKept,
-            "2 Services keep addresses outside all pools (shop/a 192.0.2.1 and shop/b 192.0.2.2): remove their annotation and spec.loadBalancerIP to assign another one"
+            "2 Services keep addresses outside all pools (shop/a 192.0.2.1 and shop/b 192.0.2.2): remove their annotation and spec.loadBalancerIP in one edit to assign another one"
         )
     );
 }

@@ -1,0 +1,59 @@
+//! The command that gives a Service another address from its pool, for messages about a dead address.
+//!
+//! It has to be one patch: the cloud provider restores either address field from the other.
+
+use crate::annotations::{LOADBALANCER_IPS, POOL};
+use crate::kubernetes::Service;
+use crate::pools::Pools;
+use serde_json::{Map, Value, json};
+
+/// Returns `message` and a sentence with the command, unless no field of `service` has an address.
+/// With `pools`, the command also removes a request for a pool that the Service cannot have.
+#[must_use]
+pub fn with_command(message: &str, service: &Service, pools: Option<&Pools>) -> String {
+    if service.loadbalancer_ips.is_none() && service.load_balancer_ip.is_none() {
+        return message.to_owned();
+    }
+    let applied = service.options.applied;
+    let is_in_manifest = applied.annotation
+        || applied.same_annotation
+        || applied.same_load_balancer_ip
+        || (applied.load_balancer_ip && service.load_balancer_ip.is_some());
+    let first_step = if is_in_manifest { " remove this one from the manifest, and" } else { "" };
+    // Names of Services and namespaces are DNS labels, so a shell leaves them alone.
+    format!(
+        "{message}. For another address from the pool,{first_step} run: kubectl patch service {} -n {} -p '{}'",
+        service.key.name,
+        service.key.namespace,
+        patch(service, pools)
+    )
+}
+
+/// Returns the patch that removes every field by which `service` would get the same address again, or none.
+fn patch(service: &Service, pools: Option<&Pools>) -> Value {
+    let mut annotations = Map::from_iter([(LOADBALANCER_IPS.to_owned(), Value::Null)]);
+    let mut spec = Map::from_iter([("loadBalancerIP".to_owned(), Value::Null)]);
+    if let Some(options) = &service.options.allocation {
+        annotations.extend(options.metallb_ips.iter().map(|it| (it.name.clone(), Value::Null)));
+        let of_metallb = options.metallb_pool.iter().map(|it| (it.name.as_str(), &it.value));
+        for (annotation, name) in options.pool.iter().map(|name| (POOL, name)).chain(of_metallb) {
+            if pools.is_some_and(|pools| is_unavailable(pools, name, service)) {
+                annotations.insert(annotation.to_owned(), Value::Null);
+            }
+        }
+    }
+    let listed = &service.options.external_ips;
+    if service.allocation_record().is_some_and(|it| listed.iter().any(|vip| it.has(*vip))) {
+        spec.insert("externalIPs".to_owned(), Value::Null);
+    }
+    json!({"metadata": {"annotations": annotations}, "spec": spec})
+}
+
+/// An invalid pool may be right again in a minute, so the request for it stays.
+fn is_unavailable(pools: &Pools, name: &str, service: &Service) -> bool {
+    match pools.named(name) {
+        Some(Ok(pool)) => !pool.rules.admits(service),
+        Some(Err(_)) => false,
+        None => true,
+    }
+}
