@@ -24,6 +24,7 @@ mod final_invariants;
 mod ledger;
 mod network;
 mod other_programs;
+mod restores;
 mod server;
 mod term;
 mod user_actions;

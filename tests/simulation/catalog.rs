@@ -42,7 +42,7 @@ const OTHER_PROGRAMS: allocation::Circumstances =
     allocation::Circumstances { has_other_programs: true, ..allocation::Circumstances::USUAL };
 
 /// runs.rs plays each of them, too, and checks that its runs are not empty.
-pub const SIMULATIONS: [Simulation; 24] = [
+pub const SIMULATIONS: [Simulation; 25] = [
     Simulation::new("election", 1_000, |seed| election::run(seed).map(drop)),
     Simulation::new("segment", 200, |seed| {
         segment::run(seed, segment::Circumstances::USUAL).map(drop)
@@ -81,6 +81,7 @@ pub const SIMULATIONS: [Simulation; 24] = [
         allocation::run(seed, allocation::Circumstances::USUAL).map(drop)
     }),
     Simulation::new("service-edits", 250, allocation::edit_rounds::run),
+    Simulation::new("restores", 100, allocation::edit_rounds::run_with_reports),
     Simulation::new("named-pools", 250, |seed| allocation::run(seed, NAMED_POOLS).map(drop)),
     Simulation::new("other-programs", 100, |seed| allocation::run(seed, OTHER_PROGRAMS).map(drop)),
     Simulation::new("bgp", 1_000, |seed| bgp::run(seed, bgp::Circumstances::USUAL).map(drop)),

@@ -167,10 +167,24 @@ fn allocation_follows_edits_alike_with_and_without_a_leader() -> Result<()> {
     }
     let regressions = [
         1_460, 1_944, 2_190, 2_239, 2_481, 2_752, 2_772, 3_017, 3_166, 4_292, 4_733, 6_342, 6_414,
-        7_056, 9_989, 11_117,
+        7_056, 9_989, 11_117, 17_852, 20_347,
     ];
     for seed in (0..seeds_of("service-edits")?).chain(regressions) {
         allocation::edit_rounds::run(seed)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn allocation_follows_removed_requests_and_restores_alike_with_and_without_a_leader() -> Result<()>
+{
+    if let Some(seed) = number("SEED")? {
+        return Ok(allocation::edit_rounds::run_with_reports(seed)?);
+    }
+    let regressions =
+        [183, 233, 298, 702, 794, 1_050, 1_987, 2_243, 5_361, 7_870, 9_549, 9_579, 23_314];
+    for seed in (0..seeds_of("restores")?).chain(regressions) {
+        allocation::edit_rounds::run_with_reports(seed)?;
     }
     Ok(())
 }

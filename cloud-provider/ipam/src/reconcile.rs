@@ -13,7 +13,7 @@ use crate::decide::refused_addresses::refused_addresses_edit;
 use crate::decide::service::decide_for_service;
 use crate::decide::unmet_requests::unmet_request;
 use crate::decide::unrequested::{
-    awaits_check, has_open_check, has_recorded_removal, holders_without_request,
+    awaits_check, has_open_check, holders_without_request, may_hand_over, refused_copy_edit,
 };
 use crate::decide::unsafe_external_ips::unsafe_external_ips;
 use crate::state::IpamState;
@@ -79,13 +79,13 @@ fn take_returning_to_nodes(ipam: &mut IpamState) -> Vec<ServiceKey> {
     ipam.to_reconcile.extract_if(.., is_returning).collect()
 }
 
-/// Services whose request was removed come last, because the refusals of the others show who asks for their addresses.
+/// Services that may have to hand an address over come last, because the refusals of the others show who asks for their addresses.
 fn next_to_reconcile(
     ipam: &mut IpamState,
     postponed: &mut BTreeSet<ServiceKey>,
 ) -> Option<ServiceKey> {
     while let Some(key) = ipam.to_reconcile.pop_first() {
-        if !ipam.services.get(&key).is_some_and(|known| has_recorded_removal(&known.service)) {
+        if !ipam.services.get(&key).is_some_and(|known| may_hand_over(ipam, known)) {
             return Some(key);
         }
         postponed.insert(key);
@@ -280,13 +280,14 @@ fn set_outside_pool(ipam: &mut IpamState, key: &ServiceKey, outside: SortedVecSe
     ipam.changed.insert(key.clone());
 }
 
-/// Adds the annotations that nodes read to the planned write of a Service that was just reconciled.
+/// Adds the annotations that nodes read, or that a refused Service needs, to the planned write of a Service that was just reconciled.
 /// A new address and its mark are one write, so that no node sees the address alone.
 fn plan_marks(ipam: &mut IpamState, key: &ServiceKey) {
     let Some(known) = ipam.services.get(key) else { return };
     let refused = refused_addresses_edit(ipam, known);
     let pool_mark = pool_mark_edit(ipam, &known.service);
-    if refused == Edit::Keep && pool_mark == Edit::Keep {
+    let record = refused_copy_edit(ipam, known);
+    if refused == Edit::Keep && pool_mark == Edit::Keep && record == Edit::Keep {
         return;
     }
     let unchanged = || Box::new(ServiceWrite::unchanged(&known.service));
@@ -295,5 +296,8 @@ fn plan_marks(ipam: &mut IpamState, key: &ServiceKey) {
     if !matches!(write.fence, Edit::Set(_)) {
         write.refused_addresses = refused;
         write.pool_mark = pool_mark;
+        if record != Edit::Keep {
+            write.record = record;
+        }
     }
 }

@@ -40,6 +40,7 @@ use types::address::Vip;
 use types::kubernetes::{ObjectKey, Service, ServiceKey, ServiceType, TrafficPolicy};
 use types::placement::known_pools::KnownPools;
 use types::pools::{ParsePoolsError, Pools};
+use types::ready::Ready;
 use types::reason::Reason;
 
 /// The latest known state of the cluster, and all decisions that the watch has not confirmed yet.
@@ -293,7 +294,14 @@ impl IpamState {
         // write.
         let held_before =
             self.services.get(&key).map_or_else(SortedVecSet::default, |known| known.held.clone());
+        let is_refused = self.plan.refusals.contains_key(&key);
         for vip in &held_before {
+            // Nodes have given it the address all the same, so another Service has lost it.
+            if is_refused
+                && self.services.get(&key).is_some_and(|it| it.service.has_in_status(*vip))
+            {
+                self.to_reconcile.extend(self.in_use.holders(*vip).cloned());
+            }
             self.requeue_conflicting(*vip);
             self.requeue_partners(*vip);
             if has_new_ports {
@@ -315,7 +323,8 @@ impl IpamState {
     fn former_vips(&self, service: &Service) -> Vec<Vip> {
         // A provider that starts now reads the same from the record.
         if let Some(erased) = erased_vips(service).filter(|_| self.cloud.is_none()) {
-            return erased;
+            // A refused Service has let them go, however old its record is.
+            return if shows_refusal(service) { Vec::new() } else { erased };
         }
         // `kubectl replace` removes the record, too.
         let Some(known) = self.services.get(&service.key) else { return Vec::new() };
@@ -456,6 +465,14 @@ impl IpamState {
         self.to_reconcile.extend(self.node_ports.members.keys().cloned());
         self.replaced_pools.push(before.unwrap_or_default());
     }
+}
+
+/// Returns whether the condition of a Service says that a provider refuses it.
+fn shows_refusal(service: &Service) -> bool {
+    let ready = service.ready().filter(|ready| ready.is_from_provider());
+    ready.and_then(Ready::problem).is_some_and(|problem| {
+        !problem.is(Reason::NoAnnouncer) && !problem.is(Reason::AnnouncerStopped)
+    })
 }
 
 /// Returns whether a node has written the status of a Service between two of its versions.

@@ -87,12 +87,13 @@ pub(super) fn applied_fields(entries: &[ManagedFieldsEntry]) -> AppliedFields {
     applied
 }
 
-/// Returns the address fields of our own manager. It loses a field when another one changes the value.
+/// Returns the fields of our own manager. It loses a field when another one changes the value.
 pub(super) fn provider_fields(entries: &[ManagedFieldsEntry]) -> ProviderFields {
     let mut written = ProviderFields::default();
     for entry in entries.iter().filter(|entry| entry.manager.as_deref() == Some(FIELD_MANAGER)) {
         let Some(Fields { metadata, spec }) = &entry.fields else { continue };
         written.annotation |= metadata.annotations.loadbalancer_ips.is_some();
+        written.record |= metadata.annotations.record.is_some();
         written.load_balancer_ip |= spec.load_balancer_ip.is_some();
     }
     written

@@ -129,7 +129,7 @@ mod tests {
             serde_json::from_value(json!({"metadata": {"managedFields": entries}})).unwrap();
         assert_eq!(
             object.by_provider,
-            ProviderFields { annotation: true, load_balancer_ip: false }
+            ProviderFields { annotation: true, load_balancer_ip: false, record: false }
         );
     }
 

@@ -34,8 +34,8 @@ pub struct AllocationRecord {
     pub request: UserRequest,
     /// No user asks for the addresses, and the nodes have not said yet whether they can work.
     pub awaits_check: bool,
-    /// The UID of a restored Service whose status `kubectl vip cleanup` has removed. Without that status
-    /// the next provider would take it for a new copy, which has another UID.
+    /// The UID of a restored Service that was accepted here. Without its status, as after `kubectl vip
+    /// cleanup`, the next provider would take it for a new copy, which has another UID.
     pub served_uid: Option<String>,
 }
 

@@ -214,20 +214,29 @@ pub struct AppliedFields {
     pub same_load_balancer_ip: bool,
 }
 
-/// The address fields whose present value is from the cloud provider, by `metadata.managedFields`.
+/// The fields whose present value is from the cloud provider, by `metadata.managedFields`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ProviderFields {
     /// [`crate::annotations::LOADBALANCER_IPS`].
     pub annotation: bool,
     /// `spec.loadBalancerIP`.
     pub load_balancer_ip: bool,
+    /// [`crate::annotations::ALLOCATION`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub record: bool,
 }
 
 impl ProviderFields {
-    /// Whether it has written neither.
+    /// Whether it has written none.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
-        !self.annotation && !self.load_balancer_ip
+        !self.has_address() && !self.record
+    }
+
+    /// Whether it has written one of the two address fields.
+    #[must_use]
+    pub const fn has_address(&self) -> bool {
+        self.annotation || self.load_balancer_ip
     }
 }
 

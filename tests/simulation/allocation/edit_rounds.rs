@@ -2,11 +2,13 @@
 //!
 //! Each round copies the cluster. A provider watches one copy, and the next one starts on the other copy
 //! after the edits. Both must end with the same Services, and each edit must have taken effect or have
-//! a Warning. Nothing fails here: [`super::run`] has the faults.
+//! a Warning. Nothing fails here: [`super::run`] has the faults. [`run_with_reports`] adds what the
+//! rules for an address that no user asks for depend on.
 
 use super::expected::{
     addresses_in, annotated, collide, has_warning, named, pool_of, shown, unmet_request,
 };
+use super::restores::{is_routed_copy, restore_copy, write_report};
 use super::server::{Change, PoolData, Server};
 use super::user_actions::blank;
 use crate::Violation;
@@ -23,6 +25,7 @@ use types::kubernetes::{
     FamilyPolicy, Ingress, Protocol, ResourceVersion, Service, ServiceKey, ServicePort,
 };
 use types::labels::Labels;
+use types::ready::Ready;
 
 const SERVICES: usize = 5;
 const ROUNDS: usize = 8;
@@ -145,12 +148,15 @@ struct Cluster {
     provider: IpamState,
     /// The revision up to which the provider has watched.
     position: usize,
+    /// Whether nodes write conditions, and some Services are applied or restored.
+    has_reports: bool,
 }
 
 impl Cluster {
     /// Starts a provider that knows nothing but what is stored.
-    fn start(server: Server) -> Self {
-        Self { provider: server.listed_by_new_provider(), position: server.revision(), server }
+    fn start(server: Server, has_reports: bool) -> Self {
+        let (provider, position) = (server.listed_by_new_provider(), server.revision());
+        Self { server, provider, position, has_reports }
     }
 
     /// Lets provider and announcer work until neither has anything to write.
@@ -169,7 +175,7 @@ impl Cluster {
                 self.server.write(key, write, false);
             }
             if plan.writes.is_empty() {
-                self.announce();
+                self.announce(&plan);
                 if self.position == self.server.revision() {
                     return Ok(plan);
                 }
@@ -178,8 +184,8 @@ impl Cluster {
         Err(format!("the writes never end: {:?}", reconcile(&mut self.provider)))
     }
 
-    /// Writes the statuses. Of two Services on one address and port, the first keeps it.
-    fn announce(&mut self) {
+    /// Writes the statuses, and the refusals of `plan`. Of two Services on one address and port, the first keeps it.
+    fn announce(&mut self, plan: &Plan) {
         for mut service in self.server.services().clone().into_values() {
             let mut vips = annotated(&service);
             vips.retain(|vip| !service.was_refused(*vip));
@@ -192,11 +198,27 @@ impl Cluster {
             }
             let entry = |ip| Ingress { ip, is_vip: true, ports: service.ports.clone() };
             let ingress: Vec<_> = vips.iter().map(|vip| entry(vip.ip())).collect();
-            if ingress != service.ingress {
-                service.ingress = ingress;
+            let before = service.clone();
+            service.ingress = ingress;
+            if self.has_reports {
+                write_report(&before, &mut service);
+            }
+            write_refusal(&mut service, plan);
+            if service != before {
                 self.server.store(service);
             }
         }
+    }
+}
+
+/// Gives a Service without an address in its status the condition that the provider writes.
+fn write_refusal(service: &mut Service, plan: &Plan) {
+    let refusal = plan.refusals.get(&service.key).filter(|_| service.ingress.is_empty());
+    if let Some(refusal) = refusal {
+        let ready = Ready::from_provider(refusal.reason, "");
+        service.conditions.get_or_insert_default().set_ready(Some(ready));
+    } else if service.ready().is_some_and(Ready::is_from_provider) {
+        service.conditions = None;
     }
 }
 
@@ -218,10 +240,26 @@ type Edits = BTreeMap<ServiceKey, UserEdit>;
 /// # Errors
 /// The two copies differ, or an edit was passed over in silence.
 pub fn run(seed: u64) -> Result<(), Violation> {
-    play(&mut Rng::new(seed)).map_err(|sentence| Violation { seed, at: Duration::ZERO, sentence })
+    play(&mut Rng::new(seed), false).map_err(|sentence| Violation {
+        seed,
+        at: Duration::ZERO,
+        sentence,
+    })
 }
 
-fn play(rng: &mut Rng) -> Result<(), String> {
+/// The same with reports of the nodes, applied manifests, removed requests and restored Services.
+///
+/// # Errors
+/// As there, or a copy keeps the address of another cluster.
+pub fn run_with_reports(seed: u64) -> Result<(), Violation> {
+    play(&mut Rng::new(seed), true).map_err(|sentence| Violation {
+        seed,
+        at: Duration::ZERO,
+        sentence,
+    })
+}
+
+fn play(rng: &mut Rng, has_reports: bool) -> Result<(), String> {
     let mut server = Server::default();
     server.store_pools(Some(pools(!rng.one_in(3))));
     for number in 0..SERVICES {
@@ -229,9 +267,10 @@ fn play(rng: &mut Rng) -> Result<(), String> {
         for _ in 0..rng.between(0, 2) {
             UserEdit::random(rng).apply(&mut service);
         }
+        service.options.applied.service = has_reports && rng.one_in(2);
         server.store(service);
     }
-    let mut cluster = Cluster::start(server);
+    let mut cluster = Cluster::start(server, has_reports);
     for round in 0..ROUNDS {
         play_round(&mut cluster, rng).map_err(|wrong| format!("round {round}: {wrong}"))?;
     }
@@ -239,11 +278,32 @@ fn play(rng: &mut Rng) -> Result<(), String> {
 }
 
 fn play_round(watched: &mut Cluster, rng: &mut Rng) -> Result<(), String> {
+    // A provider has to see a copy arrive, as the reference says.
+    if watched.has_reports && rng.one_in(3) {
+        watched.settle()?;
+        restore_copy(&mut watched.server, rng);
+    }
     let plan_before = watched.settle()?;
     let before = watched.server.services().clone();
+    if let Some(service) = before.values().find(|service| is_routed_copy(service)) {
+        return Err(format!("a copy takes the traffic of another cluster: {service:?}"));
+    }
     let mut edits = choose_edits(&before, rng);
-    // If an edit erases an address that is not in the status, no object has it any more.
-    edits.retain(|key, edit| !edit.erases_addresses() || before.get(key).is_some_and(is_announced));
+    if watched.has_reports {
+        for edit in edits.values_mut().filter(|_| rng.one_in(3)) {
+            *edit = match edit {
+                UserEdit::Annotation(_) | UserEdit::Pool(_) => UserEdit::Annotation(None),
+                UserEdit::Spec(_) | UserEdit::Families(_) => UserEdit::Spec(None),
+                _ => UserEdit::BothFields(None, None),
+            };
+        }
+    }
+    // If an edit erases the record of an address that is not in the status, no object has it any more.
+    let keeps_record =
+        |edit: &UserEdit| watched.has_reports && !matches!(edit, UserEdit::Replace(_));
+    edits.retain(|key, edit| {
+        !edit.erases_addresses() || keeps_record(edit) || before.get(key).is_some_and(is_announced)
+    });
     for (key, edit) in &edits {
         let Some(mut service) = before.get(key).cloned() else { continue };
         edit.apply(&mut service);
@@ -253,7 +313,7 @@ fn play_round(watched: &mut Cluster, rng: &mut Rng) -> Result<(), String> {
         watched.server.store_pools(Some(pools(true)));
     }
     let is_comparable = !has_rivals(&watched.server);
-    let mut restarted = Cluster::start(watched.server.clone());
+    let mut restarted = Cluster::start(watched.server.clone(), watched.has_reports);
     let plan = watched.settle()?;
     let restarted_plan = restarted.settle()?;
     // What a key asks for depends on the others, and its Warning on whether they have moved yet.
@@ -306,6 +366,8 @@ fn has_rivals(server: &Server) -> bool {
 fn comparable(service: &Service) -> Service {
     let mut service = Service { version: ResourceVersion::default(), ..service.clone() };
     options(&mut service).allocated_for = None;
+    // They follow from the status and from the Warnings, which are compared by themselves.
+    service.conditions = None;
     service
 }
 

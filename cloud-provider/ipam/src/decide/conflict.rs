@@ -4,8 +4,9 @@ use crate::decide::admission::admission_refusal;
 use crate::decide::control_plane_address::is_given_by_nodes;
 use crate::decide::tenants::are_isolated;
 use crate::state::IpamState;
-use crate::state::address_origin::erased_vips;
+use crate::state::address_origin::is_blank;
 use crate::state::free_addresses::Reserver;
+use crate::state::holders::announced_ports;
 use crate::state::known_service::{
     KnownService, PortOverlap, annotated_vips, is_only_external, ports_missing_in_status,
     visible_vips,
@@ -13,9 +14,10 @@ use crate::state::known_service::{
 use crate::state::refusal::Refusal;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use types::address::Vip;
+use types::address::{AddressRequest, Vip};
 use types::kubernetes::{Service, ServiceKey};
 use types::reason::Reason;
+use types::renumbering::with_command;
 
 /// The strength of a Service's claim to an address and port. The later variant wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,7 +50,7 @@ pub(crate) fn conflict_refusal_for(
         if let Some(reserver) = reservers.find(|it| !is_only_listed_by(it, requester, *vip))
             && !is_given_by_nodes(&requester.service, *vip)
         {
-            return Some(reserved_refusal(*vip, reserver));
+            return Some(reserved_refusal(ipam, &requester.service, *vip, reserver));
         }
         let others = ipam
             .in_use
@@ -83,6 +85,12 @@ fn yields_to(
     vip: Vip,
     overlap: PortOverlap,
 ) -> bool {
+    if is_preferred_by_nodes(ipam, rival, requester, vip, overlap) {
+        return true;
+    }
+    if is_preferred_by_nodes(ipam, requester, rival, vip, overlap) {
+        return false;
+    }
     let own_strength = claim_strength(ipam, requester, vip, overlap)
         .map_or(ClaimStrength::Requested, |strength| strength.max(ClaimStrength::Requested));
     let rival_strength = claim_strength(ipam, rival, vip, overlap);
@@ -90,6 +98,26 @@ fn yields_to(
         (rival_strength, tie_breaker(ipam, rival, vip))
             > (own_strength, tie_breaker(ipam, requester, vip))
     })
+}
+
+/// Returns whether nodes announce `one` and not `other`, although a provider has accepted `vip` for each at some time.
+/// Nodes never take it back, and a provider that starts now could not tell who was accepted last.
+fn is_preferred_by_nodes(
+    ipam: &IpamState,
+    one: &KnownService,
+    other: &KnownService,
+    vip: Vip,
+    overlap: PortOverlap,
+) -> bool {
+    let PortOverlap::Port(port) = overlap else { return false };
+    let passed_over = &other.service;
+    let was_candidate =
+        ipam.is_managed(passed_over) && !passed_over.deleting && !passed_over.ignored;
+    was_candidate
+        && !passed_over.has_in_status(vip)
+        && announced_ports(&one.service, vip).contains(&port)
+        && one.service.has_in_allocation_record(vip)
+        && !one.is_unchecked_copy()
 }
 
 /// Returns the value that decides between equally strong claims; the higher one wins. First comes a Service that
@@ -101,9 +129,9 @@ fn tie_breaker<'a>(
     vip: Vip,
 ) -> (bool, bool, bool, bool, Reverse<&'a ServiceKey>) {
     let service = &known.service;
-    // Until the provider has written both fields again, the record stands in for them.
+    // Until the provider has written a removed annotation again, the record stands in for it.
     let named = annotated_vips(service).contains(&vip)
-        || erased_vips(service).is_some_and(|erased| erased.contains(&vip));
+        || (is_blank(service.loadbalancer_ips.as_deref()) && service.has_in_allocation_record(vip));
     // A Service that waits for a move was refused the new address, not this one.
     let is_moving = named && known.has_edited_request();
     let is_refused = ipam.plan.refusals.contains_key(&service.key) && !is_moving;
@@ -181,12 +209,14 @@ fn is_only_listed_by(reserver: &Reserver, known: &KnownService, vip: Vip) -> boo
     }
 }
 
-fn reserved_refusal(vip: Vip, reserver: &Reserver) -> Refusal {
-    let mut message = format!(
-        "{vip} belongs to {reserver}: request another address, or none to get one from the pool"
-    );
+fn reserved_refusal(ipam: &IpamState, service: &Service, vip: Vip, reserver: &Reserver) -> Refusal {
+    let mut message = format!("{vip} belongs to {reserver}: request another address, or none");
     if reserver.is_control_plane() {
         message.push_str("; kube-vip shares it only on free ports, and with the namespaces in svc_control_plane_namespaces");
+    }
+    // A move to such an address leaves the Service on the one that it has.
+    if service.requested_addresses().is_ok_and(|named| named.contains(&AddressRequest::Vip(vip))) {
+        message = with_command(&message, service, ipam.pools.as_ref());
     }
     Refusal::new(Reason::StaticConflict, message)
 }

@@ -5,17 +5,17 @@
 
 use crate::decide::admission::{admission_refusal, fault_that_may_hide};
 use crate::decide::allocate::allocate_from_any_pool;
-use crate::decide::conflict::port_overlaps;
+use crate::decide::conflict::{conflict_refusal_for, port_overlaps};
 use crate::decide::decision::ServiceDecision;
 use crate::decide::moves::{move_target, move_to};
 use crate::decide::requested::check_requested;
 use crate::decide::user_request::removed_request;
 use crate::state::IpamState;
-use crate::state::address_origin::{AddressOrigin, Arrival};
+use crate::state::address_origin::{AddressOrigin, Arrival, is_of_unchecked_copy};
 use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::pool_choice::invalid_pool_refusal;
 use crate::state::refusal::{Refusal, RefusalWithShortage};
-use crate::state::service_write::ServiceWrite;
+use crate::state::service_write::{Edit, ServiceWrite};
 use types::address::{AddressRequest, Family, Vip, format_address_list};
 use types::allocation_record::{AllocationRecord, UserRequest};
 use types::kubernetes::{Service, ServiceKey};
@@ -103,6 +103,7 @@ pub(crate) fn note_check(ipam: &IpamState, known: &KnownService, kept: &mut Allo
     if known.service.options.applied.record && known.arrival != Arrival::Here {
         return;
     }
+    kept.awaits_check = has_open_check(ipam, known);
     match origin_for_check(ipam, known) {
         AddressOrigin::RequestRemoved(record) => {
             kept.is_from_pool = record.is_from_pool;
@@ -111,11 +112,12 @@ pub(crate) fn note_check(ipam: &IpamState, known: &KnownService, kept: &mut Allo
         AddressOrigin::Copied(record) => {
             kept.is_from_pool = record.is_from_pool;
             kept.request = UserRequest::Unrecorded;
+            // An edit may take its status away, and the next provider would then take it for a new copy.
+            kept.served_uid = (!kept.awaits_check).then(|| known.service.uid.clone());
         }
         _ if kept.request == UserRequest::Removed => kept.request = UserRequest::Present,
         _ => {}
     }
-    kept.awaits_check = has_open_check(ipam, known);
 }
 
 /// Returns whether a Service has addresses that no user asks for, and that are not known to work.
@@ -141,15 +143,18 @@ pub(crate) fn holders_without_request(ipam: &IpamState, refused: &ServiceKey) ->
     let mut holders = Vec::new();
     for key in wanted.flat_map(|vip| ipam.in_use.holders(*vip)) {
         let holder = ipam.services.get(key);
-        if key != refused && holder.is_some_and(|holder| has_recorded_removal(&holder.service)) {
+        if key != refused && holder.is_some_and(|holder| may_hand_over(ipam, holder)) {
             holders.push(key.clone());
         }
     }
     holders
 }
 
-pub(crate) fn has_recorded_removal(service: &Service) -> bool {
-    service.allocation_record().is_some_and(|record| record.request == UserRequest::Removed)
+/// Returns whether the request of a Service was removed, and another one holds its address, too.
+pub(crate) fn may_hand_over(ipam: &IpamState, known: &KnownService) -> bool {
+    let mut holders = known.held.iter().flat_map(|vip| ipam.in_use.holders(*vip));
+    holders.any(|key| *key != known.service.key)
+        && known.service.allocation_record().is_some_and(|it| it.request == UserRequest::Removed)
 }
 
 /// A reservation at a cloud is in no pool, and a new one costs money. So no address is checked there.
@@ -203,9 +208,8 @@ fn check(
         });
     }
     // A port that is added while the check is open is refused like that of any other Service.
-    if known.new_ports.is_empty()
-        && let Err(refusal) = check_requested(ipam, known, &addresses)
-    {
+    let has_gained_port = !known.new_ports.is_empty() && !known.owned.is_empty();
+    if !has_gained_port && let Err(refusal) = check_requested(ipam, known, &addresses) {
         return Ok(Verdict::Fails(format!("the Service may not have it ({})", refusal.reason)));
     }
     Ok(verdict)
@@ -278,18 +282,45 @@ fn cause_of_loss(
     })
 }
 
+/// Returns the record of a refused Service if that is a copy. It remains one while an edit of it is refused.
+fn record_of_refused_copy(ipam: &IpamState, known: &KnownService) -> Option<AllocationRecord> {
+    if ipam.cloud.is_some() || !ipam.plan.refusals.contains_key(&known.service.key) {
+        return None;
+    }
+    known.service.allocation_record().filter(|record| is_of_unchecked_copy(record, known.arrival))
+}
+
+/// Returns the change of the record by which the next provider knows a refused copy for one.
+pub(crate) fn refused_copy_edit(ipam: &IpamState, known: &KnownService) -> Edit<String> {
+    // The next apply of an exported Service would undo the change.
+    if known.service.options.applied.record {
+        return Edit::Keep;
+    }
+    let Some(before) = record_of_refused_copy(ipam, known) else { return Edit::Keep };
+    if is_of_unchecked_copy(&before, Arrival::Here) {
+        return Edit::Keep;
+    }
+    let record =
+        AllocationRecord { awaits_check: true, request: UserRequest::Unrecorded, ..before };
+    record.format().map_or(Edit::Keep, Edit::Set)
+}
+
 /// Returns whether nodes must not announce `vip`, while a copy waits for another address in its place.
 pub(crate) fn is_lost_by_copy(ipam: &IpamState, known: &KnownService, vip: Vip) -> bool {
-    let (AddressOrigin::Copied(record), Some(pools)) = (origin_for_check(ipam, known), &ipam.pools)
-    else {
+    let (Some(record), Some(pools)) = (record_of_refused_copy(ipam, known), &ipam.pools) else {
         return false;
     };
     let service = &known.service;
     // A typing error in the ConfigMap neither starts nor ends an announcement.
     let is_certain = service.was_refused(vip) || is_in_pool_for(pools, service, vip).is_ok();
-    is_certain
-        && known.arrival != Arrival::AppliedAgain
-        && cause_of_loss(service, pools, &record, vip).is_some()
+    if !is_certain || !record.has(vip) || known.arrival == Arrival::AppliedAgain {
+        return false;
+    }
+    // Nodes would give it the address of its original as soon as that is out of the status for a moment.
+    let is_beside_original = pools.covers(vip)
+        && !service.has_in_status(vip)
+        && conflict_refusal_for(ipam, known, &[vip], None).is_some();
+    is_beside_original || cause_of_loss(service, pools, &record, vip).is_some()
 }
 
 /// Refuses while an invalid pool may be meant to have `vip`: a typing error must not change an address.

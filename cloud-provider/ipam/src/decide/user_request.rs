@@ -1,6 +1,8 @@
 //! Notes in the allocation record whether a user asks for addresses that the provider has written, too.
 
-use crate::state::address_origin::{has_annotation_of_user, has_spec_of_user, is_in_another_field};
+use crate::state::address_origin::{
+    Arrival, has_annotation_of_user, has_spec_of_user, is_in_another_field, is_of_unchecked_copy,
+};
 use crate::state::service_write::{Edit, ServiceWrite};
 use types::address::AddressRequest;
 use types::allocation_record::{AllocationRecord, UserRequest};
@@ -27,7 +29,11 @@ pub(crate) fn note_user_request(
     if service.options.applied.record {
         return;
     }
-    let has_provider_field = !service.options.by_provider.is_empty()
+    // The fields of a copy are its creator's, who has asked for nothing.
+    if is_of_unchecked_copy(chosen, Arrival::Here) {
+        return;
+    }
+    let has_provider_field = service.options.by_provider.has_address()
         || changes(&write.annotation, service.loadbalancer_ips.as_deref())
         || changes(&write.load_balancer_ip, service.load_balancer_ip.as_deref());
     if has_provider_field && has_user_field(service, write) {

@@ -45,9 +45,8 @@ impl AddressOrigin {
         };
         // Another address in the spec is a request, whatever the record says.
         if spec_agrees(service.load_balancer_ip.as_deref(), &record.addresses) {
-            let is_recorded_copy = record.awaits_check && record.request != UserRequest::Removed;
             // Whoever has created a copy is the manager of all its fields, and has asked for none.
-            if arrival != Arrival::Here || is_recorded_copy {
+            if is_of_unchecked_copy(&record, arrival) {
                 return Self::Copied(record);
             }
             if is_request_removed(service, &record) {
@@ -85,6 +84,11 @@ fn is_for_fields(record: &AllocationRecord, service: &Service) -> bool {
     }
     let spec = service.load_balancer_ip.as_deref();
     !is_blank(spec) && spec_agrees(spec, &record.addresses)
+}
+
+/// Returns whether `record` has come from elsewhere, and its addresses are not known to work here.
+pub(crate) fn is_of_unchecked_copy(record: &AllocationRecord, arrival: Arrival) -> bool {
+    arrival != Arrival::Here || (record.awaits_check && record.request != UserRequest::Removed)
 }
 
 fn is_request_removed(service: &Service, record: &AllocationRecord) -> bool {

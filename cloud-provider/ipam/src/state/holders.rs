@@ -303,7 +303,7 @@ impl IpamState {
 }
 
 /// Returns the ports of `vip` in the status of `service`; none if that status only lags behind a move.
-fn announced_ports(service: &Service, vip: Vip) -> Vec<ServicePort> {
+pub(crate) fn announced_ports(service: &Service, vip: Vip) -> Vec<ServicePort> {
     let annotated = annotated_vips(service);
     if !annotated.is_empty() && !annotated.contains(&vip) {
         return Vec::new();

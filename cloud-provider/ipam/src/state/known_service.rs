@@ -2,6 +2,7 @@
 
 use crate::state::address_origin::{
     AddressOrigin, Arrival, accepted_record, accepted_vips, erased_vips, has_edited_annotation,
+    is_of_unchecked_copy,
 };
 use crate::state::allocation_record::external_ips_hash;
 use crate::state::request::{NO_REQUEST, current_request, has_new_request, recorded_request};
@@ -66,7 +67,7 @@ impl KnownService {
     /// Creates the entry for a new Service. During the initial list the label of this provider proves that the
     /// Service owns its addresses; a Service that appears later may have been copied with its label.
     pub(crate) fn new(service: Service, is_managed: bool, services_synced: bool) -> Self {
-        let mut owned = SortedVecSet::default();
+        let mut owned = SortedVecSet::<Vip>::default();
         let mut new_ports = Vec::new();
         // A copied Service has the labels and annotations of the original. Only its managed fields and its
         // status show that a provider has served it in this cluster.
@@ -77,12 +78,17 @@ impl KnownService {
                 == Some(&service.uid)
             || service.ready().is_some_and(may_have_been_announced);
         // Of addresses that no user asks for, a provider refuses only those of a copy.
-        let is_refused = service.refused_addresses().is_some();
+        let is_refused = annotated_vips(&service).into_iter().any(|vip| service.was_refused(vip));
         let is_copy =
             has_unrequested_addresses(&service) && (services_synced || !was_served || is_refused);
         if service.is_managed && !services_synced && !is_copy {
             owned = accepted_vips(&service).into_iter().collect();
             new_ports = ports_missing_in_status(&service);
+            // The last provider may have refused a copy.
+            let record = service.allocation_record();
+            if record.is_some_and(|record| is_of_unchecked_copy(&record, Arrival::Here)) {
+                owned.retain(|vip| service.has_in_status(*vip));
+            }
         }
         Self {
             was_managed: is_managed,
@@ -117,7 +123,9 @@ impl KnownService {
     pub(crate) fn update(&mut self, service: Service, is_managed: bool) {
         self.was_managed |= is_managed;
         if service.options.allocation_record != self.service.options.allocation_record {
+            let addresses = |service: &Service| Some(service.allocation_record()?.addresses);
             let is_foreign = has_unrequested_addresses(&service)
+                && addresses(&service) != addresses(&self.service)
                 && !service.options.by_provider.annotation
                 && annotated_vips(&service).iter().any(|vip| !self.owned.contains(vip));
             self.arrival = if is_foreign { Arrival::AppliedAgain } else { Arrival::Here };
@@ -139,6 +147,8 @@ impl KnownService {
             let annotated = annotated_vips(&service);
             self.owned.retain(|vip| annotated.contains(vip));
         }
+        // Nodes give a refused address to any other Service that asks for it.
+        self.owned.retain(|vip| !service.was_refused(*vip));
         // A provider that starts now would know no more than that.
         if erased_vips(&service).is_some() {
             let accepted = accepted_vips(&service);

@@ -48,6 +48,7 @@ impl FakeApiServer {
         let by_provider = &mut service.options.by_provider;
         by_provider.annotation &= service.loadbalancer_ips == before.loadbalancer_ips;
         by_provider.load_balancer_ip &= service.load_balancer_ip == before.load_balancer_ip;
+        by_provider.record &= service.options.allocation_record == before.options.allocation_record;
         self.store(service)
     }
 
@@ -77,6 +78,9 @@ pub(super) fn apply_write(write: &ServiceWrite, service: &mut Service) {
     }
     let mut record = service.options.allocation_record.take().map(String::from);
     edit_text(&write.record, &mut record);
+    if write.record != Edit::Keep {
+        service.options.by_provider.record = record.is_some();
+    }
     service.options.allocation_record = record.map(String::into_boxed_str);
     edit_text(&write.interface, &mut service.interface);
     if write.allocated_from != Edit::Keep || write.allocated_for != Edit::Keep {

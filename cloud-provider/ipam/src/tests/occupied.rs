@@ -84,3 +84,17 @@ fn only_address_stays_until_the_pool_has_another() {
     fixture.settle();
     assert_eq!(fixture.addresses(&web), "10.0.0.2");
 }
+
+#[test]
+fn removing_both_fields_gives_another_address_in_place_of_an_occupied_one() {
+    for restarts in [false, true] {
+        let (mut fixture, web) = served(&POOLS, annotated("shop", "web", "10.0.0.1"));
+        find_host(&mut fixture, &web, "10.0.0.1");
+        fixture.edit(&web, |service| service.loadbalancer_ips = None);
+        if restarts {
+            fixture.restart(&POOLS);
+        }
+        fixture.settle();
+        assert_eq!(fixture.addresses(&web), "10.0.0.2", "restarts: {restarts}");
+    }
+}

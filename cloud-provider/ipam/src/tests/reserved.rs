@@ -39,7 +39,7 @@ fn request_for_a_node_address_is_refused_with_its_owner() {
     let key = fixture.store(annotated("shop", "web", "192.0.2.1"));
     assert_eq!(
         fixture.settle().refusals[&key].to_string(),
-        "StaticConflict: 192.0.2.1 belongs to node n1: request another address, or none to get one from the pool"
+        r#"StaticConflict: 192.0.2.1 belongs to node n1: request another address, or none. For another address from the pool, run: kubectl patch service web -n shop -p '{"metadata":{"annotations":{"kube-vip.io/loadbalancerIPs":null}},"spec":{"loadBalancerIP":null}}'"#
     );
     fixture.ipam.apply(node(&["192.0.2.2"]));
     assert_eq!(fixture.settle(), Plan::default());

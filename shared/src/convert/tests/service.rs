@@ -148,7 +148,7 @@ fn announcer_annotations_are_kept() {
     let expected = ServiceOptions {
         misspelt_annotation: None,
         external_ips: Box::default(),
-        applied: Default::default(),
+        applied: AppliedFields { service: true, ..Default::default() },
         by_provider: Default::default(),
         has_source_ranges: false,
         allocation_record: None,
