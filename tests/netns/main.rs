@@ -18,6 +18,7 @@ mod pool_networks;
 mod pool_upgrade;
 mod port_mapping;
 mod random_walk;
+mod restores;
 mod standalone;
 mod switches;
 mod tenant_fields;

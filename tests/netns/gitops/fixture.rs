@@ -117,6 +117,15 @@ impl Lab {
         output(self.command(&self.segment.api.program("kubectl"), words)).await
     }
 
+    /// Runs the `kubectl patch` with which `message` ends, in a shell.
+    pub(super) async fn run_printed_command(&self, message: &str) -> Result<()> {
+        let (_, words) = message.split_once("kubectl patch").with_context(|| message.to_owned())?;
+        let kubectl = self.segment.api.program("kubectl");
+        let mut shell = self.command(Path::new("sh"), "-ec");
+        shell.arg(format!("{} patch{words}", kubectl.display()));
+        output(shell).await.map(drop)
+    }
+
     pub(super) async fn helm(&self, words: &str) -> Result<String> {
         output(self.command(&tool_path("helm").await?, words)).await
     }

@@ -12,7 +12,7 @@ use types::hash::hash64;
 const SERVICES: u8 = 30;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Way {
+pub(super) enum Way {
     ServerSide,
     ClientSide,
     Replace,
@@ -124,6 +124,13 @@ impl Case {
         service
     }
 
+    /// Without an applied manifest, a removed `spec.loadBalancerIP` may have moved to the annotation.
+    fn needs_command_after_revert(&self, way: Way) -> bool {
+        way == Way::HelmClientSide
+            && (self.first, self.edited) == (Fields::Neither, Fields::Spec)
+            && matches!(self.edit, Edit::OtherSubnet | Edit::Dhcp)
+    }
+
     /// Returns whether the edit neither breaks the Service nor asks for another address.
     fn is_harmless(&self, way: Way) -> bool {
         // A Service that is left without both fields asks for an address of its pool.
@@ -147,7 +154,7 @@ fn pick<T: Copy>(seed: &str, what: &str, choices: &[T]) -> T {
 }
 
 /// Sends `manifests`, and waits until the provider has seen them.
-async fn send(lab: &Lab, way: Way, manifests: &[Value]) -> Result<()> {
+pub(super) async fn send(lab: &Lab, way: Way, manifests: &[Value]) -> Result<()> {
     let file = "examples/helm/templates/service.yaml";
     let documents = Vec::from_iter(manifests.iter().map(|manifest| format!("---\n{manifest:#}\n")));
     lab.write(file, &documents.concat())?;
@@ -201,6 +208,10 @@ async fn edit_and_revert(way: Way) -> Result<()> {
 
     send(&lab, way, &first).await?;
     for (case, before) in served {
+        if case.needs_command_after_revert(way) {
+            let patch = json!({"metadata": {"annotations": {LOADBALANCER_IPS: null}}});
+            lab.service(&case.name()).await?.change(&patch).await?;
+        }
         let may_move = case.first == Fields::Neither && !case.is_harmless(way);
         let is_right =
             |address| address == before || (may_move && (ipv4(100)..ipv4(250)).contains(&address));

@@ -11,6 +11,15 @@ use tests::process::output;
 use tests::wait::LATER;
 use types::annotations::LOADBALANCER_IPS;
 
+async fn stop_and_clean_up(lab: &mut Lab) -> Result<()> {
+    lab.provider.take().context("no provider")?.kill().await?;
+    let announcer = lab.segment.announcer("n1")?;
+    announcer.signal("TERM").await?;
+    announcer.ended(LATER).await?;
+    output(lab.command(&binary("kubectl-vip")?, "cleanup")).await?;
+    Ok(())
+}
+
 #[tokio::test]
 async fn service_keeps_its_address_beside_older_ones_that_were_refused() -> Result<()> {
     let mut lab = Lab::with_programs().await?;
@@ -37,11 +46,7 @@ async fn service_keeps_its_address_beside_older_ones_that_were_refused() -> Resu
             .await?;
     }
 
-    lab.provider.take().context("no provider")?.kill().await?;
-    let announcer = lab.segment.announcer("n1")?;
-    announcer.signal("TERM").await?;
-    announcer.ended(LATER).await?;
-    output(lab.command(&binary("kubectl-vip")?, "cleanup")).await?;
+    stop_and_clean_up(&mut lab).await?;
     assert_eq!(lab.json("get service asks").await?["spec"]["loadBalancerIP"], json!(null));
     assert_eq!(lab.json("get service web").await?["spec"]["loadBalancerIP"], json!(address));
 
@@ -53,4 +58,22 @@ async fn service_keeps_its_address_beside_older_ones_that_were_refused() -> Resu
         .becomes("the finalizer", LATER, |it| it.metadata.finalizers.clone())
         .await
         .map(drop)
+}
+
+#[tokio::test]
+async fn ingress_gets_the_addresses_of_the_nodes_again_beside_a_preferred_pool() -> Result<()> {
+    let mut lab = Lab::empty().await?;
+    let mut pools = json!({"pool-hosts": "{addresses: nodes, kube-proxy-mode: iptables}"});
+    lab.segment.api.set_pools(&pools).await?;
+    lab.start_programs()?;
+    let ingress = lab.segment.api.create(NAMESPACE, NewService::called("traefik")).await?;
+    assert_eq!(ingress.addresses_within(LATER).await?, [ipv4(11)]);
+    pools["pool-lan"] = json!("{addresses: 198.18.0.200-198.18.0.249, priority: 1}");
+    lab.segment.api.set_pools(&pools).await?;
+
+    stop_and_clean_up(&mut lab).await?;
+    ingress.loses_its_addresses().await?;
+    lab.start_programs()?;
+    assert_eq!(ingress.addresses_within(LATER).await?, [ipv4(11)]);
+    Ok(())
 }

@@ -127,7 +127,11 @@ impl BareSegment {
         Ok(())
     }
 
-    pub(super) async fn add_node_object(&self, node: &str) -> Result<()> {
+    /// Registers `node` as ready, with the addresses that it has.
+    ///
+    /// # Errors
+    /// The API server refuses.
+    pub async fn add_node_object(&self, node: &str) -> Result<()> {
         let nodes: Api<Node> = Api::all(self.api.client.clone());
         let labels = json!({"kubernetes.io/hostname": node, "kubernetes.io/os": "linux"});
         let wanted = serde_json::from_value(json!({"metadata": {"name": node, "labels": labels}}))?;
