@@ -221,7 +221,7 @@ fn copy_keeps_its_address_in_a_recovery_and_where_a_user_has_chosen_it() {
         saved
     };
     let of_namespace = [POOLS[0], ("range-shop", "10.9.0.1-10.9.0.9")];
-    let cases: [(&str, Service, &[(&str, &str)]); 6] = [
+    let cases = [
         ("the same pools", backup_of_web(), POOLS),
         ("its namespace has got a pool since", backup_of_web(), &of_namespace),
         ("no pools", backup_of_web(), &[]),
