@@ -135,6 +135,35 @@ async fn upgrade_renumbers_no_copy_that_has_its_address_in_the_status() -> Resul
 }
 
 #[tokio::test]
+async fn move_in_the_waiting_cluster_never_takes_the_address() -> Result<()> {
+    let mut lab =
+        TwoClusters::make("198.18.0.100-198.18.0.119", "198.18.0.150-198.18.0.169").await?;
+    lab.start_production(&[])?;
+    lab.start_test_cluster(&[], None).await?;
+    // Here the cluster with two nodes is the one that waits.
+    let address = ipv4(50);
+    lab.add_test_pod("shop").await?;
+    let manifest = NewService::called("shop").annotated(LOADBALANCER_IPS, &address.to_string());
+    lab.test.create(NAMESPACE, manifest).await?;
+    lab.await_answers_by(address, &[TEST_NODE]).await?;
+    let waiting = lab.segment.expose("shop", &[address], &PRODUCTION.map(str::to_owned)).await?;
+    waiting.becomes("a conflict", LATER, |now| annotation(now, PROBLEM).map(drop)).await?;
+    // Both nodes have seen that condition when they serve a later Service.
+    let (_, later) = lab.serve_in_production("later").await?;
+    let recorder = AddressRecorder::start(&lab.segment, &[address]).await?;
+
+    let owner = only_holder(&lab.segment, later).await?;
+    lab.segment.set_cordoned(&owner, true).await?;
+    let next = PRODUCTION.into_iter().find(|node| *node != owner).context("no other node")?;
+    lab.await_answers_by(later, &[next]).await?;
+    lab.ensure_answers_by(address, &[TEST_NODE]).await?;
+    for history in recorder.finish().await? {
+        ensure!(history.holders.iter().all(|nodes| nodes.iter().eq([TEST_NODE])), "{history:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn green_waits_for_a_fixed_address_through_a_move_in_blue_and_takes_it_when_blue_lets_go()
 -> Result<()> {
     let mut lab =

@@ -402,6 +402,8 @@ pub struct Plan {
     pub status_updates: BTreeMap<ServiceKey, StatusUpdate>,
     /// Addresses to probe before they are written there.
     pub probes: WantedProbes,
+    /// Addresses of which the condition of their Service says that another host has them.
+    pub occupied_vips: Arc<BTreeSet<Vip>>,
     /// Labels of this Node that need an update.
     pub label_changes: LabelChanges,
     /// Problems of Services to report as Events.
@@ -529,6 +531,7 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
         plan.follows_control_plane_lease =
             service_plan.owns_default_group && config.control_plane_sharing.is_some();
         plan.probes = service_plan.probes.clone();
+        plan.occupied_vips = Arc::clone(&service_plan.occupied_vips);
         plan.endpoint_checks = proxy_wait::plan_checks(state, config);
         plan.warnings = Arc::clone(&service_plan.warnings);
         plan.withheld_vips = withheld::first_vips(&service_plan.withheld);

@@ -220,6 +220,7 @@ impl Run {
         let of_peers = claims.keys().filter(|_| self.circumstances.records == Records::Raft);
         let peer_vips = of_peers.map(|id| (*id, peer_vip)).collect();
         let wanted = DesiredState {
+            occupied_vips: Arc::default(),
             node_names: Arc::default(),
             kept_groups: claims
                 .keys()

@@ -22,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::address::Vip;
 use types::kubernetes::{Service, ServiceKey};
+use types::ready::Ready;
 
 /// What follows from all Services, after the last plan.
 #[derive(Debug, Default)]
@@ -35,6 +36,7 @@ pub(super) struct ServicePlan {
     pub(super) status_updates: BTreeMap<ServiceKey, StatusUpdate>,
     pub(super) ready: ReadySchedule,
     pub(super) probes: WantedProbes,
+    pub(super) occupied_vips: Arc<BTreeSet<Vip>>,
     pub(super) owns_default_group: bool,
     /// Services that this process has written its node to, and that have left its groups since the last plan.
     pub(super) no_longer_owned: Vec<ServiceKey>,
@@ -128,6 +130,12 @@ impl ServicePlan {
             Arc::make_mut(&mut self.traffic_rules).replace(&connected.vips, traffic_rules);
         }
         self.routed_vips.replace(&connected.vips, announced, state, config);
+        let occupied = occupied_vips(announced);
+        if self.occupied_vips.intersection(&connected.vips).ne(&occupied) {
+            let all = Arc::make_mut(&mut self.occupied_vips);
+            all.retain(|vip| !connected.vips.contains(vip));
+            all.extend(occupied);
+        }
         let labels = node_labels::service_labels(announced, state, config);
         replace(&mut self.labels, &connected.services, labels);
         replace(&mut self.withheld, &connected.services, withheld::find(&classified, all, config));
@@ -182,6 +190,18 @@ impl ServicePlan {
             replace(Arc::make_mut(&mut self.warnings), &connected.services, warnings);
         }
     }
+}
+
+/// The condition names only one address, so all count that are not in the status of such a Service.
+fn occupied_vips(announced: &[EligibleService<'_>]) -> BTreeSet<Vip> {
+    let mut occupied = BTreeSet::new();
+    for eligible in announced {
+        let service = eligible.service;
+        if service.ready().and_then(Ready::occupied_address).is_some() {
+            occupied.extend(eligible.vips().filter(|vip| !service.has_in_status(*vip)));
+        }
+    }
+    occupied
 }
 
 fn replace<K: Ord, V>(known: &mut BTreeMap<K, V>, keys: &BTreeSet<K>, new: BTreeMap<K, V>) {

@@ -60,8 +60,8 @@ impl HelloElection {
             _ => None,
         };
         let mut free_vips = if let Some(node) = previous_owner {
-            // That owner may have been waiting for an address that has just joined the group (E59).
-            let vips = group.l2_vips().iter().copied();
+            // That owner may have been waiting for an address that another host has, or that has just joined the group (E59).
+            let vips = group.l2_vips().difference(&self.desired.occupied_vips).copied();
             vips.filter(|vip| !self.regrouping.may_be_elsewhere(now, *vip, node)).collect()
         } else {
             self.restart.left_to_kernel(group.l2_vips())
