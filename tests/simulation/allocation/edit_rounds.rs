@@ -104,6 +104,10 @@ impl UserEdit {
                 options(service).pool = pool;
             }
         }
+        if let Self::Spec(spec) | Self::BothFields(_, spec) = self {
+            let applied = &mut service.options.applied;
+            applied.same_load_balancer_ip = applied.service && spec.is_some();
+        }
     }
 
     const fn erases_addresses(&self) -> bool {

@@ -169,6 +169,7 @@ fn carry_out(write: &ServiceWrite, service: &mut Service) {
     }
     if service.load_balancer_ip != spec {
         service.options.by_provider.load_balancer_ip = service.load_balancer_ip.is_some();
+        service.options.applied.same_load_balancer_ip = false;
     }
     let mut record = service.options.allocation_record.take().map(String::from);
     edit_text(&write.record, &mut record);

@@ -47,8 +47,14 @@ pub(crate) fn note_user_request(
 /// Returns whether one of the two fields has a value of a user after `write`.
 fn has_user_field(service: &Service, write: &ServiceWrite) -> bool {
     let (annotation, spec) = (&service.loadbalancer_ips, &service.load_balancer_ip);
+    // A spec that `kubectl edit` has set beside an applied manifest may later move to the annotation unseen.
+    let applied = service.options.applied;
+    let is_beside_manifest =
+        applied.service && !applied.load_balancer_ip && !applied.same_load_balancer_ip;
     (has_annotation_of_user(service) && !changes(&write.annotation, annotation.as_deref()))
-        || (has_spec_of_user(service) && !changes(&write.load_balancer_ip, spec.as_deref()))
+        || (has_spec_of_user(service)
+            && !is_beside_manifest
+            && !changes(&write.load_balancer_ip, spec.as_deref()))
 }
 
 fn changes(edit: &Edit<String>, value: Option<&str>) -> bool {

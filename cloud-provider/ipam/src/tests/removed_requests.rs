@@ -14,7 +14,11 @@ const ANNOTATION: Field = |service| &mut service.loadbalancer_ips;
 /// Returns an applied Service that had 10.0.0.1 from the pool, and now asks for `address` in `field`.
 fn with_request(field: Field, address: &str) -> (IpamFixture, ServiceKey) {
     let (mut fixture, key) = with_edited_request(field, address);
-    fixture.edit(&key, |service| service.options.applied.service = true);
+    fixture.edit(&key, |service| {
+        service.options.applied.service = true;
+        service.options.applied.same_load_balancer_ip =
+            !service.options.by_provider.load_balancer_ip;
+    });
     (fixture, key)
 }
 
@@ -212,4 +216,17 @@ fn service_without_an_applied_manifest_gives_its_address_to_no_other() {
         assert_eq!(reason(&fixture.settle(), &canary), Some(Reason::StaticConflict));
         assert_eq!(fixture.addresses(&key), "10.0.0.5");
     }
+}
+
+#[test]
+fn spec_that_is_set_and_removed_beside_an_applied_manifest_renumbers_nothing() {
+    let mut fixture = IpamFixture::with_pools(POOLS);
+    let mut web = service("shop", "web");
+    web.options.applied.service = true;
+    let key = fixture.store(web);
+    for spec in [None, Some("192.0.2.7".to_owned()), None] {
+        fixture.edit(&key, |service| service.load_balancer_ip = spec);
+        fixture.settle();
+    }
+    assert_eq!(fixture.report(&key, outside_subnets()), "192.0.2.7");
 }
