@@ -11,6 +11,7 @@ use std::net::IpAddr;
 use tests::cluster::service::{NewService, TestService, allocated, reported};
 use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::objects::NAMESPACE;
+use tests::process::output;
 use tests::released;
 use tests::segment::address_history::{AddressRecorder, only_holder};
 use tests::segment::carrying;
@@ -46,6 +47,9 @@ async fn copy_on_the_same_segment_never_has_the_address_of_production() -> Resul
     let idle_copy = restore(&lab.test, backup(&idle).await?).await?;
     let own = await_replacement(&shop_copy, shop_address).await?;
     await_replacement(&idle_copy, idle_address).await?;
+    let words = ["get", "events", "-A", "--field-selector", "reason=AddressReplaced"];
+    let listed = output(lab.test.kubectl(&words)).await?;
+    ensure!(listed.contains("service/shop") && listed.contains("service/idle"), "{listed}");
 
     lab.await_answers_by(own, &[TEST_NODE]).await?;
     lab.ensure_answers_by(shop_address, &PRODUCTION).await?;

@@ -16,7 +16,6 @@ use std::time::{Duration, Instant};
 use types::address::{MacAddress, Vip};
 use types::kubernetes::{NodeName, Service, ServiceKey};
 use types::reason::Reason;
-use types::renumbering::with_command;
 use types::state_machine::StateMachine;
 
 /// Shortest time between two Events about the same address conflict.
@@ -205,7 +204,7 @@ impl OwnershipReporter {
             );
             // An address that this node goes on announcing would come back from the status.
             if is_confirmed {
-                message = with_command(&message, service, None);
+                message = state.common.cluster.pools.with_command(&message, service);
             }
             self.recorder.record(EventRequest {
                 subject: subject(service, &ip.to_string()),

@@ -4,7 +4,7 @@ use crate::decide::admission::may_hold;
 use crate::decide::cloud::decide_with_cloud;
 use crate::decide::decision::ServiceDecision;
 use crate::decide::edits::second_family_shortage;
-use crate::decide::moves::has_outdated_pool_record;
+use crate::decide::moves::names_outdated_pool;
 use crate::decide::node_pools::{kept_node_pool, node_pool_before_cleanup};
 use crate::decide::occupied_addresses::{occupied_address, replacement_for};
 use crate::decide::outside_pool::{outside_pool_addresses, outside_pool_message};
@@ -168,7 +168,7 @@ fn requeue_dependent_on_pools(ipam: &mut IpamState) {
             || occupied_address(ipam, known).is_some()
             || awaits_check(&known.origin())
             || pool_mark_edit(ipam, service) != Edit::Keep
-            || has_outdated_pool_record(ipam, service, &addresses)
+            || names_outdated_pool(ipam, service, &addresses)
         {
             dependent.push(key.clone());
         }

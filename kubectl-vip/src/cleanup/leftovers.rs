@@ -6,7 +6,6 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;
 use serde_json::{Map, Value, json};
 use std::net::IpAddr;
-use types::allocation_record::UserRequest;
 use types::annotations::{
     ALLOCATED_FROM, ALLOCATION, CLEANUP_FINALIZER, CLUSTER, CONTROL_PLANE_ADDRESS, EPOCH, FENCE,
     FIELD_MANAGER, LOADBALANCER_IPS, OWNED, PROBLEM, RENEWED, SUBNETS, VIP_HOST,
@@ -137,7 +136,7 @@ fn served_record(service: &Service) -> Option<String> {
         record.served_uid = Some(service.uid.clone());
     }
     // The check of a copy without pods stays open. The next nodes would report on its address as on a new one.
-    if record.request != UserRequest::Removed && service.outside_pools().is_none() {
+    if record.marks_unchecked_copy() && service.outside_pools().is_none() {
         record.awaits_check = false;
     }
     if record == before { None } else { record.format() }

@@ -115,6 +115,12 @@ impl AllocationRecord {
         self.addresses.contains(&AddressRequest::Vip(vip))
     }
 
+    /// Returns whether a provider has noted that the addresses are those of a copy, and may not work here.
+    #[must_use]
+    pub fn marks_unchecked_copy(&self) -> bool {
+        self.awaits_check && self.request != UserRequest::Removed
+    }
+
     /// Returns whether a provider has chosen the addresses, and no user is known to ask for them.
     #[must_use]
     pub fn is_chosen_by_provider(&self) -> bool {

@@ -8,7 +8,7 @@ use crate::pools::Pools;
 use serde_json::{Map, Value, json};
 
 /// Returns `message` and a sentence with the command, unless no field of `service` has an address.
-/// With `pools`, the command also removes a request for a pool that the Service cannot have.
+/// The command also removes a request for a pool that the Service cannot have, as far as `pools` show that.
 #[must_use]
 pub fn with_command(message: &str, service: &Service, pools: Option<&Pools>) -> String {
     if service.loadbalancer_ips.is_none() && service.load_balancer_ip.is_none() {
@@ -27,6 +27,13 @@ pub fn with_command(message: &str, service: &Service, pools: Option<&Pools>) -> 
         service.key.namespace,
         patch(service, pools)
     )
+}
+
+/// Returns whether the command for `service` is another one after an edit of the pools.
+pub(crate) fn command_differs(service: &Service, before: &Pools, after: &Pools) -> bool {
+    let Some(options) = &service.options.allocation else { return false };
+    let mut names = options.pool.iter().chain(options.metallb_pool.iter().map(|it| &it.value));
+    names.any(|name| is_unavailable(before, name, service) != is_unavailable(after, name, service))
 }
 
 /// Returns the patch that removes every field by which `service` would get the same address again, or none.
@@ -54,6 +61,7 @@ fn is_unavailable(pools: &Pools, name: &str, service: &Service) -> bool {
     match pools.named(name) {
         Some(Ok(pool)) => !pool.rules.admits(service),
         Some(Err(_)) => false,
-        None => true,
+        // A node may be unable to read the ConfigMap.
+        None => !pools.is_empty(),
     }
 }

@@ -7,6 +7,7 @@ use kube::ResourceExt;
 use serde_json::json;
 use std::net::IpAddr;
 use tests::cluster::service::{NewService, TestService, reported};
+use tests::documents::commands;
 use tests::e2e_hosts::{ipv4, ipv6};
 use tests::l2_cluster::objects::NAMESPACE;
 use tests::local::binary;
@@ -36,7 +37,7 @@ async fn printed_command_heals_after_the_pool_is_corrected() -> Result<()> {
     lab.segment.api.set_pools(&wrong).await?;
     lab.start_programs()?;
     let mut services = Vec::new();
-    for name in ["by-provider", "by-node", "by-plugin", "by-describe"] {
+    for name in ["by-provider", "by-node", "by-plugin", "by-describe", "web"] {
         // Its pool will be gone, so the command has to remove that request, too.
         let pool = if name == "by-provider" { json!({POOL: "old"}) } else { json!({}) };
         let service = create(&lab, name, &json!({"metadata": {"annotations": pool}})).await?;
@@ -54,6 +55,13 @@ async fn printed_command_heals_after_the_pool_is_corrected() -> Result<()> {
                 let said = run(lab.command(&plugin, "status")).await?.stdout;
                 let line = said.lines().find(|line| line.contains("patch service by-plugin"));
                 line.with_context(|| said.clone())?.to_owned()
+            }
+            "web" => {
+                let documented = commands("docs/guides/troubleshooting.md")?.into_iter();
+                let mut texts = documented.map(|command| command.text);
+                texts
+                    .find(|text| text.starts_with("kubectl patch service web"))
+                    .context("no patch")?
             }
             _ => service.now().await?.annotations().get(PROBLEM).context("no problem")?.clone(),
         };

@@ -67,6 +67,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         label_changes: labels,
         warnings: service_warnings,
         withheld_vips,
+        occupied_vips: _,
         node_errors,
     } = plan;
     let main_groups = candidate_for.iter().map(|(role, name)| {

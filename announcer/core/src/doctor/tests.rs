@@ -735,10 +735,7 @@ fn refused_address_has_its_own_remedy() {
     let events = [endpoint(&mistaken), Event::Cluster(ClusterEvent::ServiceUpdated(mistaken))];
     let facts = healthy().after(events);
     facts.assert_only_problem(Level::Warning, "service", &["the broadcast address"]);
-    assert_eq!(
-        diagnose(&facts)[0].remedy,
-        r#"keep it out of the pools, and use another address. For another address from the pool, run: kubectl patch service mistaken -n shop -p '{"metadata":{"annotations":{"kube-vip.io/loadbalancerIPs":null}},"spec":{"loadBalancerIP":null}}'"#
-    );
+    assert_eq!(diagnose(&facts)[0].remedy, "keep it out of the pools, and use another address");
 }
 
 #[test]

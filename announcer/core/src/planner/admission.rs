@@ -16,7 +16,6 @@ use types::kubernetes::Service;
 use types::node_status::problem::NodeProblem;
 use types::placement::known_pools::Obstacle;
 use types::placement::place;
-use types::renumbering::with_command;
 use types::tenants::REQUEST_ANOTHER;
 
 /// Checks that `service` is for this program to announce, and within the limits.
@@ -118,18 +117,16 @@ fn check_address(
     state: &State,
     config: &Config,
 ) -> Result<(), NotAnnouncedReason> {
-    let reserved = |purpose| {
-        // The cloud provider may not know the purpose, and would choose the address again.
-        let remedy =
-            with_command("keep it out of the pools, and use another address", service, None);
-        NodeProblem::not_announced(format!("{vip} is {purpose}"), remedy)
-    };
+    // The cloud provider may not know the purpose, and would choose the address again.
+    let remedy = "keep it out of the pools, and use another address";
+    let reserved = |purpose| NodeProblem::not_announced(format!("{vip} is {purpose}"), remedy);
     let is_only_a_vip = |node: &_| vips_of_nodes::is_only_a_vip(vip, service, node, state, config);
     if let Some(purpose) = state.cluster.addresses.reserved_purpose(vip, service, is_only_a_vip) {
         return Err(NotAnnouncedReason::AddressTaken(reserved(purpose)));
     }
     state.cluster.tenant_rules.check_address(service, vip, is_leased)?;
-    if service.was_refused(vip) && service.has_in_allocation_record(vip) {
+    let is_chosen = || service.allocation_record().is_some_and(|it| it.is_from_pool && it.has(vip));
+    if service.was_refused(vip) && is_chosen() {
         return Err(NotAnnouncedReason::NotAllowed(NodeProblem::not_announced(
             format!("the cloud provider has refused {vip}, which is from a backup or a copy"),
             "give its pool a free address, or add this one to a pool if no other Service uses it",

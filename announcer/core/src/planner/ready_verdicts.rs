@@ -17,7 +17,6 @@ use std::collections::BTreeMap;
 use types::kubernetes::{NodeName, Service, ServiceKey};
 use types::ready::{Problem, Ready, occupied_message};
 use types::reason::Reason;
-use types::renumbering::with_command;
 
 /// The condition that a Service should have.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,7 +103,7 @@ impl Evidence<'_> {
                 .find(|vip| state.ownership.has_conflict(*vip) && !owned.vips.contains(vip))
         {
             let message = format!("{}, or remove it from that host", occupied_message(vip));
-            let message = with_command(&message, eligible.service, None);
+            let message = state.cluster.pools.with_command(&message, eligible.service);
             let problem = Problem::new(Reason::AddressConflict, &message);
             return Some(Verdict::immediate(Ready::NotAnnounced(Box::new(problem))));
         }
@@ -180,7 +179,8 @@ impl Evidence<'_> {
             _ => {}
         }
         let is_from_provider = service.ready().is_some_and(Ready::is_from_provider);
-        let Some(warning) = not_announced_warning(service, reason, self.config) else {
+        let Some(warning) = not_announced_warning(service, reason, &self.all.common, self.config)
+        else {
             if is_from_provider {
                 return None;
             }

@@ -11,7 +11,6 @@ use types::kubernetes::Service;
 use types::node_status::problem::{NodeProblem, ServiceCause};
 use types::ready::occupied_cause;
 use types::reason::Reason;
-use types::renumbering::with_command;
 
 /// Returns those addresses of the `admitted` Services that have to be left to the routers.
 pub(super) fn occupied_vips(
@@ -50,10 +49,12 @@ fn is_anycast(vip: Vip, state: &State, config: &Config) -> bool {
 }
 
 /// Returns the report about such an address, by which the cloud provider replaces it.
-pub(super) fn report(service: &Service, vip: Vip) -> MissingAddress {
+pub(super) fn report(service: &Service, vip: Vip, state: &State) -> MissingAddress {
     let remedy = "it is the anycast address of the routers of its subnet, so use another address";
-    let problem =
-        NodeProblem::not_announced(occupied_cause(vip), with_command(remedy, service, None));
+    let problem = NodeProblem::not_announced(
+        occupied_cause(vip),
+        state.cluster.pools.with_command(remedy, service),
+    );
     let message = problem.to_string();
     MissingAddress {
         label: ServiceCause::AddressTaken,

@@ -56,7 +56,7 @@ pub(super) fn classify_services<'a>(
     let occupied = router_anycast::occupied_vips(&admitted, state, config);
     for (service, mut vips) in admitted {
         if let Some(vip) = vips.iter().copied().find(|vip| occupied.contains(vip)) {
-            let report = router_anycast::report(service, vip);
+            let report = router_anycast::report(service, vip, state);
             vips.retain(|vip| !occupied.contains(vip));
             if vips.is_empty() {
                 let reason = NotAnnouncedReason::AddressMissing(Box::new(report));

@@ -23,7 +23,6 @@ use types::kubernetes::Service;
 use types::message_formats::NO_ADDRESS_PREFIX;
 use types::ready::occupied_message;
 use types::reason::Reason;
-use types::renumbering::with_command;
 use types::text::short_list;
 
 /// Number of the nodes that say so if none has the interface for Services. More would only write the same.
@@ -44,14 +43,18 @@ pub(super) fn warnings(
     };
     if owns_default_group {
         for (service, reason) in &classified.not_announced {
-            let Some(warning) = not_announced_warning(service, reason, config) else { continue };
+            let Some(warning) = not_announced_warning(service, reason, state, config) else {
+                continue;
+            };
             add(service, &mut std::iter::once(warning).chain(misspelt_annotation_warning(service)));
         }
         let probe_rule = ProbeRule::new(classified, resolver, planner_state);
         for eligible in classified.announced.iter().chain(&classified.without_endpoints) {
             let in_use = probe_rule
                 .address_in_use(eligible)
-                .map(|vip| with_command(&occupied_message(vip), eligible.service, None))
+                .map(|vip| {
+                    state.cluster.pools.with_command(&occupied_message(vip), eligible.service)
+                })
                 .map(ServiceWarning::NoAddress);
             let anycast = classified.partly_occupied.get(&eligible.service.key).cloned();
             add(eligible.service, &mut in_use.into_iter().chain(anycast));
@@ -72,7 +75,10 @@ pub(super) fn warnings(
         for (service, reason) in &classified.not_announced {
             let is_needed_here = || matches!(eligible_nodes(service, state), Some(EligibleNodes::Only(nodes)) if nodes.contains_key(&config.node));
             if matches!(reason, NotAnnouncedReason::HostAddress(_)) && is_needed_here() {
-                add(service, &mut not_announced_warning(service, reason, config).into_iter());
+                add(
+                    service,
+                    &mut not_announced_warning(service, reason, state, config).into_iter(),
+                );
             }
         }
     }
@@ -135,6 +141,7 @@ pub(super) fn warnings(
 pub(super) fn not_announced_warning(
     service: &Service,
     reason: &NotAnnouncedReason,
+    state: &State,
     config: &Config,
 ) -> Option<ServiceWarning> {
     use NotAnnouncedReason as Cause;
@@ -161,7 +168,9 @@ pub(super) fn not_announced_warning(
         )),
         Cause::AddressMissing(missing) => missing.warning.clone(),
         Cause::AddressInvalid(error) => ServiceWarning::AddressInvalid(error.to_string()),
-        Cause::AddressTaken(_) | Cause::HostAddress(_) => ServiceWarning::AddressTaken(detail()),
+        Cause::AddressTaken(_) | Cause::HostAddress(_) => {
+            ServiceWarning::AddressTaken(state.cluster.pools.with_command(&detail(), service))
+        }
         Cause::LimitExceeded(_) => ServiceWarning::LimitExceeded(detail()),
         Cause::InterfaceInvalid(_) => ServiceWarning::InterfaceInvalid(detail()),
         Cause::NotAllowed(_) | Cause::PoolsUnreadable(_) => ServiceWarning::NotAllowed(detail()),
@@ -261,7 +270,7 @@ pub(super) fn outside_subnets_warning(
         "{vip} is in no subnet of the nodes ({known}), so clients send its traffic to their router: correct the pool, \
          request an address of the nodes' subnet, or give the pool a gateway"
     );
-    let message = with_command(&message, eligible.service, None);
+    let message = all.common.cluster.pools.with_command(&message, eligible.service);
     Some(ServiceWarning::OfFeature { reason: Reason::OutsideSubnets, message })
 }
 

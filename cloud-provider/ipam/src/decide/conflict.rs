@@ -14,10 +14,9 @@ use crate::state::known_service::{
 use crate::state::refusal::Refusal;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use types::address::{AddressRequest, Vip};
+use types::address::Vip;
 use types::kubernetes::{Service, ServiceKey};
 use types::reason::Reason;
-use types::renumbering::with_command;
 
 /// The strength of a Service's claim to an address and port. The later variant wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +49,7 @@ pub(crate) fn conflict_refusal_for(
         if let Some(reserver) = reservers.find(|it| !is_only_listed_by(it, requester, *vip))
             && !is_given_by_nodes(&requester.service, *vip)
         {
-            return Some(reserved_refusal(ipam, &requester.service, *vip, reserver));
+            return Some(reserved_refusal(*vip, reserver));
         }
         let others = ipam
             .in_use
@@ -209,14 +208,10 @@ fn is_only_listed_by(reserver: &Reserver, known: &KnownService, vip: Vip) -> boo
     }
 }
 
-fn reserved_refusal(ipam: &IpamState, service: &Service, vip: Vip, reserver: &Reserver) -> Refusal {
+fn reserved_refusal(vip: Vip, reserver: &Reserver) -> Refusal {
     let mut message = format!("{vip} belongs to {reserver}: request another address, or none");
     if reserver.is_control_plane() {
         message.push_str("; kube-vip shares it only on free ports, and with the namespaces in svc_control_plane_namespaces");
-    }
-    // A move to such an address leaves the Service on the one that it has.
-    if service.requested_addresses().is_ok_and(|named| named.contains(&AddressRequest::Vip(vip))) {
-        message = with_command(&message, service, ipam.pools.as_ref());
     }
     Refusal::new(Reason::StaticConflict, message)
 }

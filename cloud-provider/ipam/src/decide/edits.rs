@@ -6,7 +6,7 @@
 
 use crate::decide::allocate::{Allocation, allocate};
 use crate::decide::decision::ServiceDecision;
-use crate::decide::moves::{add_records, decide_move};
+use crate::decide::moves::{add_allocation_annotations, decide_move};
 use crate::decide::occupied_addresses::decide_replacement;
 use crate::decide::outside_pool::may_have_left_pool;
 use crate::decide::requested::check_requested;
@@ -42,9 +42,9 @@ pub(crate) fn decide_with_annotation(
     // it later, as after an edit of the pools.
     wanted.external_ips = external_ips_hash(service);
     let mut write = ServiceWrite::adopt(service);
-    // A controller that keeps removing our records removes the label, too, so do not write it again. The
+    // A controller that keeps removing the record removes the label, too, so do not write it again. The
     // finalizer rules out `kubectl replace`, which would have removed that as well.
-    if known.keeps_losing_records() && has_finalizer(service) {
+    if known.keeps_losing_record() && has_finalizer(service) {
         write.label = Edit::Keep;
     }
     match add_missing_family(ipam, known, &wanted) {
@@ -74,7 +74,7 @@ pub(crate) fn decide_with_annotation(
         write.annotation = Edit::Set(format_address_list(&addresses));
     }
     note_check(ipam, known, &mut wanted);
-    add_records(ipam, &mut write, known, wanted);
+    add_allocation_annotations(ipam, &mut write, known, wanted);
     if !write.is_needed() {
         return Ok(ServiceDecision::UpToDate(addresses));
     }

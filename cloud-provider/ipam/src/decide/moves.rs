@@ -1,4 +1,4 @@
-//! Moves a Service to other addresses after an edit of its request, and writes the records that this depends on.
+//! Moves a Service to other addresses after an edit of its request, and writes the annotations that this depends on.
 
 use crate::decide::allocate::{Allocation, allocate_from_any_pool};
 use crate::decide::decision::ServiceDecision;
@@ -14,7 +14,7 @@ use crate::state::known_service::{KnownService, requested_vips};
 use crate::state::pool_choice::{pool_of, requested_pool};
 use crate::state::refusal::RefusalWithShortage;
 use crate::state::request::{
-    NO_REQUEST, allocated_from, current_request, pool_request, recorded_request,
+    NO_REQUEST, allocated_from, current_request, noted_request, pool_request,
     request_without_own_pool,
 };
 use crate::state::service_write::{Edit, ServiceWrite, has_finalizer};
@@ -70,7 +70,7 @@ pub(crate) fn move_to(
     {
         write.load_balancer_ip = Edit::Set(first.to_string());
     }
-    add_records(ipam, &mut write, known, chosen);
+    add_allocation_annotations(ipam, &mut write, known, chosen);
     ServiceDecision::Write(write, addresses)
 }
 
@@ -126,7 +126,7 @@ pub(crate) fn request_to_move_from(
 
 /// Adds to `write` how the addresses were `chosen`, which pool they are from, and which request they
 /// are for.
-pub(crate) fn add_records(
+pub(crate) fn add_allocation_annotations(
     ipam: &IpamState,
     write: &mut ServiceWrite,
     known: &KnownService,
@@ -150,14 +150,14 @@ pub(crate) fn add_records(
     }
     let current = current_request(service);
     let is_outdated = known.former_request().is_some_and(|former| former != current);
-    let is_missing = recorded_request(service).unwrap_or(NO_REQUEST) != current;
+    let is_missing = noted_request(service).unwrap_or(NO_REQUEST) != current;
     if is_outdated || (is_missing && write.is_needed()) {
         write.allocated_for = Edit::Set(current);
     }
 }
 
 /// Returns whether the Service names a pool that `addresses` are not from.
-pub(crate) fn has_outdated_pool_record(
+pub(crate) fn names_outdated_pool(
     ipam: &IpamState,
     service: &Service,
     addresses: &[AddressRequest],
@@ -173,25 +173,25 @@ fn allocated_from_edit(
     service: &Service,
     addresses: &[AddressRequest],
 ) -> Edit<String> {
-    let recorded = allocated_from(service);
+    let noted = allocated_from(service);
     let Some(pools) = &ipam.pools else { return Edit::Keep };
     // Without named pools, the namespace already tells the pool.
-    if recorded.is_none() && !pools.has_named() {
+    if noted.is_none() && !pools.has_named() {
         return Edit::Keep;
     }
     let found = requested_vips(addresses).filter_map(|vip| pool_of(pools, service, vip));
     let keys = found.map(|pool| pool.key.as_str()).chain(write.pool.as_deref());
     let names: Vec<_> = keys.map(|key| pool_name(key).unwrap_or(key)).collect();
-    if recorded.is_some_and(|recorded| names.contains(&recorded)) {
+    if noted.is_some_and(|noted| names.contains(&noted)) {
         return Edit::Keep;
     }
     if let Some(name) = names.first() {
         return Edit::Set((*name).to_owned());
     }
-    let Some(recorded) = recorded else { return Edit::Keep };
-    // Where nothing shows whether the annotation was edited, the pool has to confirm the record.
+    let Some(noted) = noted else { return Edit::Keep };
+    // Where nothing shows whether the annotation was edited, the pool has to confirm its name.
     let is_disproved = accepted_record(service).is_none()
-        && matches!(pools.named(recorded).or(pools.get(recorded)), Some(Ok(_)));
+        && matches!(pools.named(noted).or(pools.get(noted)), Some(Ok(_)));
     if write.annotation != Edit::Keep || has_edited_annotation(service) || is_disproved {
         return Edit::Remove;
     }
@@ -211,6 +211,6 @@ fn gets_first_record(known: &KnownService, write: &ServiceWrite) -> bool {
         return false;
     }
     let is_from_older_version =
-        service.options.by_provider.annotation || recorded_request(service).is_some();
-    write.is_needed() || (is_from_older_version && !known.keeps_losing_records())
+        service.options.by_provider.annotation || noted_request(service).is_some();
+    write.is_needed() || (is_from_older_version && !known.keeps_losing_record())
 }

@@ -1,6 +1,6 @@
 //! The status of a Service in a pool with `addresses: nodes`: which nodes it lists.
 
-use crate::decide::node_pools::kept_record;
+use crate::decide::node_pools::kept_condition;
 use crate::state::IpamState;
 use crate::state::free_addresses::Reserver;
 use crate::state::node_state::NodeInfo;
@@ -63,7 +63,7 @@ pub(crate) fn node_status(ipam: &IpamState, service: &Service) -> Option<NodeSta
 /// it to another pool for good.
 fn status_without_nodes(ipam: &IpamState, service: &Service) -> NodeStatus {
     let (Some(kept), Some(refusal)) =
-        (kept_record(ipam, service), ipam.plan.refusals.get(&service.key))
+        (kept_condition(ipam, service), ipam.plan.refusals.get(&service.key))
     else {
         return NodeStatus { record: None, ready: None };
     };

@@ -28,7 +28,7 @@ pub(crate) fn present_node_pool(
     service: &Service,
     pools: &Pools,
 ) -> Result<Option<Allocation>, Refusal> {
-    let Some(name) = service.node_pool().map(|record| record.pool.as_str()) else {
+    let Some(name) = service.node_pool().map(|condition| condition.pool.as_str()) else {
         let former = node_pool_before_cleanup(service, pools);
         let usable = former.filter(|pool| check_node_ports(ipam, service, pool).is_ok());
         return Ok(usable.map(Allocation::on_nodes));
@@ -189,9 +189,9 @@ fn check_port_holders(ipam: &IpamState, service: &Service, pool: &Pool) -> Resul
 /// the network, but kube-proxy serves every port of a Service on the addresses in its status.
 pub(crate) fn kept_node_pool(ipam: &IpamState, key: &ServiceKey) -> Option<String> {
     let service = &ipam.services.get(key)?.service;
-    let record = kept_record(ipam, service).filter(|_| service.exceeded_limit.is_none())?;
-    let has_no_new_port = service.ports.iter().all(|port| record.ports.contains(port));
-    let may_stay = match ipam.pools.as_ref().and_then(|pools| pools.named(&record.pool)) {
+    let condition = kept_condition(ipam, service).filter(|_| service.exceeded_limit.is_none())?;
+    let has_no_new_port = service.ports.iter().all(|port| condition.ports.contains(port));
+    let may_stay = match ipam.pools.as_ref().and_then(|pools| pools.named(&condition.pool)) {
         Some(Ok(pool)) if pool.node_pool.is_none() => false,
         Some(Ok(pool)) if has_no_new_port => {
             check_namespace_and_host_ports(ipam, service, pool).is_ok()
@@ -199,14 +199,14 @@ pub(crate) fn kept_node_pool(ipam: &IpamState, key: &ServiceKey) -> Option<Strin
         }
         Some(Ok(pool)) => check_node_ports(ipam, service, pool).is_ok(),
         // Whatever has taken its addresses away may still hold.
-        _ => has_no_new_port && !record.ingress.is_empty(),
+        _ => has_no_new_port && !condition.ingress.is_empty(),
     };
-    may_stay.then(|| record.pool.clone())
+    may_stay.then(|| condition.pool.clone())
 }
 
-/// Returns the record of a refused Service, unless it has to go: nodes leave a Service with one
+/// Returns the condition of a refused Service, unless it has to go: nodes leave a Service with one
 /// alone, and they decide about the control-plane address.
-pub(crate) fn kept_record<'a>(
+pub(crate) fn kept_condition<'a>(
     ipam: &IpamState,
     service: &'a Service,
 ) -> Option<&'a NodePoolRecord> {

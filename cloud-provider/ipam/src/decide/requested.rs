@@ -20,6 +20,7 @@ use types::placement::place;
 use types::placement::settings::Modes;
 use types::pools::{NAMED_POOL_PREFIX, Pools};
 use types::reason::Reason;
+use types::renumbering::with_command;
 
 /// Checks requested addresses against the isolation of tenants, the rules of their pools, and other holders.
 pub(crate) fn check_requested(
@@ -28,13 +29,20 @@ pub(crate) fn check_requested(
     addresses: &[AddressRequest],
 ) -> Result<(), Refusal> {
     let vips: Vec<Vip> = requested_vips(addresses).collect();
-    let Err(refusal) = check_vips(ipam, known, &vips, None) else { return Ok(()) };
+    let Err(mut refusal) = check_vips(ipam, known, &vips, None) else { return Ok(()) };
     let mut holders = vips
         .iter()
         .flat_map(|vip| ipam.in_use.holders(*vip))
         .filter_map(|key| ipam.services.get(key));
     if holders.any(|other| can_exchange(ipam, known, &vips, other)) {
         return Ok(());
+    }
+    // A refused move leaves the Service on the address that it has, which is not dead.
+    let named = known.service.requested_addresses().unwrap_or_default();
+    if matches!(refusal.reason, Reason::StaticConflict | Reason::NotAllowed)
+        && addresses.iter().all(|address| named.contains(address))
+    {
+        refusal.message = with_command(&refusal.message, &known.service, ipam.pools.as_ref());
     }
     Err(refusal)
 }

@@ -6,7 +6,7 @@ use crate::decide::allocate::{
 };
 use crate::decide::decision::ServiceDecision;
 use crate::decide::edits::decide_with_annotation;
-use crate::decide::moves::{add_records, request_to_move_from};
+use crate::decide::moves::{add_allocation_annotations, request_to_move_from};
 use crate::decide::node_pools::present_node_pool;
 use crate::decide::requested::{check_requested, external_addresses, metallb_addresses};
 use crate::decide::tenants::lacks_tenant_pools;
@@ -123,7 +123,7 @@ fn decide_addresses(
             note_removal_of_both_fields(service, &mut write, &mut chosen);
         }
     }
-    add_records(ipam, &mut write, known, chosen);
+    add_allocation_annotations(ipam, &mut write, known, chosen);
     // A replaced Service first gets its addresses back, and then moves as after an edit.
     if specified.is_empty()
         && let Some(former) = request_to_move_from(ipam, known, &addresses)
@@ -193,7 +193,7 @@ fn decide_for_dns_service(
     let addresses = parse_requested_addresses(service, text, AddressField::Annotation)?;
     check_requested(ipam, known, &addresses)?;
     // What this provider wrote before the name was set is not true any more.
-    let mut write = ServiceWrite::remove_records(service);
+    let mut write = ServiceWrite::remove_allocation_annotations(service);
     let options = &service.options;
     if options.by_provider.load_balancer_ip
         && !options.applied.load_balancer_ip
@@ -223,7 +223,7 @@ fn clean_up_write(ipam: &IpamState, service: &Service) -> Option<ServiceWrite> {
     // Version 0.4.0 does not know the allocation record, so its clean-up leaves that annotation behind.
     if !has_provider_marks(service) {
         service.options.allocation_record.as_ref()?;
-        return Some(ServiceWrite::remove_records(service));
+        return Some(ServiceWrite::remove_allocation_annotations(service));
     }
     let pools = ipam.pools.as_ref();
     let configured = pools.and_then(|pools| pools.options.interface(&service.key.namespace));

@@ -297,7 +297,7 @@ pub(crate) fn refused_copy_edit(ipam: &IpamState, known: &KnownService) -> Edit<
         return Edit::Keep;
     }
     let Some(before) = record_of_refused_copy(ipam, known) else { return Edit::Keep };
-    if is_of_unchecked_copy(&before, Arrival::Here) {
+    if before.marks_unchecked_copy() {
         return Edit::Keep;
     }
     let record =

@@ -1,8 +1,6 @@
 //! Notes in the allocation record whether a user asks for addresses that the provider has written, too.
 
-use crate::state::address_origin::{
-    Arrival, has_annotation_of_user, has_spec_of_user, is_in_another_field, is_of_unchecked_copy,
-};
+use crate::state::address_origin::{has_annotation_of_user, has_spec_of_user, is_in_another_field};
 use crate::state::service_write::{Edit, ServiceWrite};
 use types::address::AddressRequest;
 use types::allocation_record::{AllocationRecord, UserRequest};
@@ -30,7 +28,7 @@ pub(crate) fn note_user_request(
         return;
     }
     // The fields of a copy are its creator's, who has asked for nothing.
-    if is_of_unchecked_copy(chosen, Arrival::Here) {
+    if chosen.marks_unchecked_copy() {
         return;
     }
     let has_provider_field = service.options.by_provider.has_address()

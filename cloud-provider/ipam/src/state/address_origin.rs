@@ -1,5 +1,5 @@
 //! Reads from a Service who wants its addresses. The rules in [`crate::decide`] match on the result, and
-//! docs/reference/annotations.md has them as a table.
+//! docs/reference/address-pools.md has them as a table.
 
 use crate::state::allocation_record::{record_for_request, spec_agrees};
 use crate::state::cloud_needs::requests_nothing;
@@ -88,7 +88,7 @@ fn is_for_fields(record: &AllocationRecord, service: &Service) -> bool {
 
 /// Returns whether `record` has come from elsewhere, and its addresses are not known to work here.
 pub(crate) fn is_of_unchecked_copy(record: &AllocationRecord, arrival: Arrival) -> bool {
-    arrival != Arrival::Here || (record.awaits_check && record.request != UserRequest::Removed)
+    arrival != Arrival::Here || record.marks_unchecked_copy()
 }
 
 fn is_request_removed(service: &Service, record: &AllocationRecord) -> bool {

@@ -5,7 +5,7 @@ use crate::state::free_addresses::Reserver;
 use crate::state::known_service::{annotated_vips, is_only_external, visible_vips};
 use crate::state::node_state::recorded_ports;
 use crate::state::port_ranges::PortRanges;
-use crate::state::request::{has_new_request, metallb_ips, recorded_request};
+use crate::state::request::{has_new_request, metallb_ips, noted_request};
 use crate::state::sharing_keys::{SharingGroup, sharing_key};
 use crate::state::{IpamState, Isolation};
 use std::collections::BTreeSet;
@@ -25,7 +25,7 @@ impl IpamState {
         }
         let Some(annotation) = metallb_ips(service) else { return vips };
         let is_edited =
-            recorded_request(service).is_some_and(|former| has_new_request(service, former));
+            noted_request(service).is_some_and(|former| has_new_request(service, former));
         // A leftover annotation on a Service that has its addresses blocks nothing.
         if self.is_managed(service) && !service.deleting && (is_edited || requests_nothing(service))
         {

@@ -2,10 +2,9 @@
 
 use crate::state::address_origin::{
     AddressOrigin, Arrival, accepted_record, accepted_vips, erased_vips, has_edited_annotation,
-    is_of_unchecked_copy,
 };
 use crate::state::allocation_record::external_ips_hash;
-use crate::state::request::{NO_REQUEST, current_request, has_new_request, recorded_request};
+use crate::state::request::{NO_REQUEST, current_request, has_new_request, noted_request};
 use crate::state::service_write::has_provider_marks;
 use crate::state::sorted_vec_set::SortedVecSet;
 use std::collections::BTreeSet;
@@ -32,7 +31,7 @@ pub(crate) struct KnownService {
     pub(crate) outside_pool: SortedVecSet<Vip>,
     /// The addresses that it has got from this provider, and that have never been in its status.
     pub(crate) never_reported: SortedVecSet<Vip>,
-    /// Its request before `kubectl replace` removed our label and records, until they are written again.
+    /// Its request before `kubectl replace` removed our label and annotations, until they are written again.
     /// `None` also if neither version requests anything. Without it, a leftover annotation of MetalLB
     /// would look like the request of a new Service.
     pub(crate) request_before_replacement: Option<String>,
@@ -60,7 +59,7 @@ impl KnownService {
     }
 
     /// Returns whether a controller keeps removing what this provider writes beside the addresses.
-    pub(crate) const fn keeps_losing_records(&self) -> bool {
+    pub(crate) const fn keeps_losing_record(&self) -> bool {
         self.record_removals > 1
     }
 
@@ -86,7 +85,7 @@ impl KnownService {
             new_ports = ports_missing_in_status(&service);
             // The last provider may have refused a copy.
             let record = service.allocation_record();
-            if record.is_some_and(|record| is_of_unchecked_copy(&record, Arrival::Here)) {
+            if record.is_some_and(|record| record.marks_unchecked_copy()) {
                 owned.retain(|vip| service.has_in_status(*vip));
             }
         }
@@ -109,8 +108,8 @@ impl KnownService {
     /// Returns the request that its addresses were chosen for, if that is known.
     pub(crate) fn former_request(&self) -> Option<String> {
         let service = &self.service;
-        if let Some(recorded) = recorded_request(service) {
-            return Some(recorded.to_owned());
+        if let Some(noted) = noted_request(service) {
+            return Some(noted.to_owned());
         }
         self.request_before_replacement.clone()
     }
@@ -158,7 +157,7 @@ impl KnownService {
     }
 
     pub(crate) fn keep_request_if_replaced(&mut self, after: &Service) {
-        if after.is_managed || recorded_request(after).is_some() {
+        if after.is_managed || noted_request(after).is_some() {
             self.request_before_replacement = None;
         } else if self.service.is_managed {
             let former = self.former_request().unwrap_or_else(|| current_request(&self.service));
@@ -190,7 +189,7 @@ impl KnownService {
         }
     }
 
-    /// Records the ports that the new version `after` adds. The Service does not own its addresses on them yet.
+    /// Notes the ports that the new version `after` adds. The Service does not own its addresses on them yet.
     pub(crate) fn note_new_ports(&mut self, after: &Service) {
         let before = &self.service.ports;
         if before.is_empty() != after.ports.is_empty() {

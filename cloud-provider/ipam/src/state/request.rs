@@ -1,4 +1,4 @@
-//! What a Service requests by `kube-vip.io/pool` and by the annotations of MetalLB, and the record by which an edit of that
+//! What a Service requests by `kube-vip.io/pool` and by the annotations of MetalLB, and the annotation by which an edit of that
 //! is recognised.
 //!
 //! Only an edit moves a Service. A request that merely differs from its address may be left over from another load balancer.
@@ -8,9 +8,9 @@ use types::annotations::POOL;
 use types::kubernetes::Service;
 use types::text::printable;
 
-/// The record of a Service that requests neither a pool nor addresses.
+/// What is noted for a Service that requests neither a pool nor addresses.
 pub(crate) const NO_REQUEST: &str = "any";
-/// Longest value in a record, which has to stay within the limit of an annotation.
+/// Longest value in a noted request, which has to stay within the limit of an annotation.
 const MAX_VALUE_LEN: usize = 256;
 
 /// A request for a named pool.
@@ -51,12 +51,12 @@ pub(crate) fn allocated_for(service: &Service) -> Option<&str> {
     service.options.allocation.as_deref()?.allocated_for.as_deref()
 }
 
-/// Returns the request as it is recorded: `pool=dmz;addresses=192.0.2.7`, one of these parts, or [`NO_REQUEST`].
+/// Returns the request as it is noted: `pool=dmz;addresses=192.0.2.7`, one of these parts, or [`NO_REQUEST`].
 pub(crate) fn current_request(service: &Service) -> String {
     format_request(service, pool_request(service))
 }
 
-/// Returns the former request of a Service without a record, if it has [`POOL`]. Only the annotations of
+/// Returns the former request of a Service that has none noted, if it has [`POOL`]. Only the annotations of
 /// MetalLB can be leftovers, so that one counts as new.
 pub(crate) fn request_without_own_pool(service: &Service) -> Option<String> {
     pool_request(service).filter(|request| request.annotation == POOL)?;
@@ -75,13 +75,13 @@ fn format_request(service: &Service, pool: Option<PoolRequest<'_>>) -> String {
 }
 
 /// Returns the request that the addresses were chosen for. `None` if that is unknown, as after version 0.3.0.
-pub(crate) fn recorded_request(service: &Service) -> Option<&str> {
-    let has_other_record =
+pub(crate) fn noted_request(service: &Service) -> Option<&str> {
+    let has_other_annotation =
         allocated_from(service).is_some() || service.options.allocation_record.is_some();
     match allocated_for(service) {
-        // The records are written together, so most Services do not need this one.
-        None if has_other_record => Some(NO_REQUEST),
-        recorded => recorded,
+        // The annotations are written together, so most Services do not need this one.
+        None if has_other_annotation => Some(NO_REQUEST),
+        noted => noted,
     }
 }
 

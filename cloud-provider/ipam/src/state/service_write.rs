@@ -155,7 +155,7 @@ impl ServiceWrite {
     }
 
     /// Removes the annotations that say how the addresses of `service` were chosen.
-    pub(crate) fn remove_records(service: &Service) -> Self {
+    pub(crate) fn remove_allocation_annotations(service: &Service) -> Self {
         Self {
             allocated_from: Edit::remove_if(allocated_from(service).is_some()),
             allocated_for: Edit::remove_if(allocated_for(service).is_some()),
@@ -164,12 +164,12 @@ impl ServiceWrite {
         }
     }
 
-    /// Removes the addresses of `service`, and all that is recorded about them.
+    /// Removes the addresses of `service`, and all that is noted about them.
     pub(crate) fn remove_addresses(service: &Service) -> Self {
         Self {
             annotation: Edit::remove_if(service.loadbalancer_ips.is_some()),
             load_balancer_ip: Edit::remove_if(service.load_balancer_ip.is_some()),
-            ..Self::remove_records(service)
+            ..Self::remove_allocation_annotations(service)
         }
     }
 
@@ -183,7 +183,7 @@ impl ServiceWrite {
             refused_addresses: Edit::remove_if(service.refused_addresses().is_some()),
             pool_mark: Edit::remove_if(service.pool_mark().is_some()),
             finalizers: Self::remove_finalizer(service).finalizers,
-            ..Self::remove_records(service)
+            ..Self::remove_allocation_annotations(service)
         }
     }
 

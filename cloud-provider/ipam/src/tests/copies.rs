@@ -1,7 +1,8 @@
 //! Services that are restored from a backup, or copied.
 
 use super::cluster::{
-    IpamFixture, allocation, annotated, outside_subnets, pools_seen, port, reason, service,
+    IpamFixture, allocation, annotated, dual_stack, outside_subnets, pools_seen, port, reason,
+    service,
 };
 use crate::state::event::Event;
 use crate::state::known_service::annotated_vips;
@@ -308,4 +309,14 @@ fn typing_error_in_the_pool_takes_no_address_from_a_copy() {
     new.ipam.apply(pools_seen(POOLS));
     new.settle();
     assert_eq!(new.addresses(&key), "10.0.0.1");
+}
+
+#[test]
+fn dual_stack_copy_keeps_the_address_that_a_pool_here_has() {
+    let mut old = IpamFixture::with_pools(&[("range-global", "10.0.0.1-10.0.0.9,fd00::1")]);
+    let mut new = IpamFixture::with_pools(&[("range-global", "10.9.0.1-10.9.0.9,fd00::1-fd00::9")]);
+    let key = new.store(backup(&mut old, dual_stack(service("shop", "web"))));
+    write_report(&mut new, &key, ROUTED, true);
+    new.settle();
+    assert_eq!(new.addresses(&key), "10.9.0.9,fd00::1");
 }

@@ -118,7 +118,7 @@ fn refusal_explains_invalid_requested_addresses() {
 fn refusal_names_the_conflicting_service() {
     assert_eq!(
         refusal(&[], &[annotated("lab", "dns", "10.0.0.1")], annotated("shop", "web", "10.0.0.1")),
-        "StaticConflict: 10.0.0.1 port 80/TCP is used by Service lab/dns: use another address or port, or remove it from that Service"
+        r#"StaticConflict: 10.0.0.1 port 80/TCP is used by Service lab/dns: use another address or port, or remove it from that Service. For another address from the pool, run: kubectl patch service web -n shop -p '{"metadata":{"annotations":{"kube-vip.io/loadbalancerIPs":null}},"spec":{"loadBalancerIP":null}}'"#
     );
 }
 

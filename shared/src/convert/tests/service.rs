@@ -72,6 +72,7 @@ fn dual_stack_service_is_converted_field_by_field() {
         load_balancer_ip: Some("192.0.2.53".to_owned()),
         interface: None,
         options: ServiceOptions {
+            applied: AppliedFields { service: true, ..Default::default() },
             vip_host: Some("n2".to_owned()),
             labels: Labels::new([("app", "dns")]),
             dsr: DsrOptions { health_check_port: Some(30999), ..Default::default() },
@@ -148,7 +149,7 @@ fn announcer_annotations_are_kept() {
     let expected = ServiceOptions {
         misspelt_annotation: None,
         external_ips: Box::default(),
-        applied: AppliedFields { service: true, ..Default::default() },
+        applied: Default::default(),
         by_provider: Default::default(),
         has_source_ranges: false,
         allocation_record: None,

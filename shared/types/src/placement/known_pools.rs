@@ -13,7 +13,7 @@ use crate::placement::kept_addresses::KeptAddresses;
 use crate::pools::{
     NAMED_POOL_PREFIX, NamedPeer, ParsePoolsError, PoolAnnouncement, PoolRules, Pools, pool_name,
 };
-use crate::renumbering::with_command;
+use crate::renumbering::{command_differs, with_command};
 use crate::tenants::REQUEST_ANOTHER;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -214,6 +214,12 @@ impl KnownPools {
         &self.latest
     }
 
+    /// Returns `message` about a dead address of `service`, and the command that gives it another.
+    #[must_use]
+    pub fn with_command(&self, message: &str, service: &Service) -> String {
+        with_command(message, service, Some(&self.latest))
+    }
+
     /// Returns whether `vip` is in a pool for `service`. A typing error in a pool changes nothing.
     pub fn admits_address(&self, service: &Service, vip: Vip) -> bool {
         let before_the_error = || self.last_valid.admits_address(service, vip);
@@ -363,6 +369,7 @@ impl KnownPools {
             // A pool may have gained or lost its BGP peer.
             || (self.of(vip).is_some() && self.peers != before.peers)
             || self.refusing_pool(service, vip) != before.refusing_pool(service, vip)
+            || command_differs(service, &before.latest, &self.latest)
             || (may_be_reported_outside_pools(service, vip)
                 && (self.latest.covers(vip), self.latest.is_empty())
                     != (before.latest.covers(vip), before.latest.is_empty()))
@@ -408,11 +415,11 @@ impl KnownPools {
             ),
             (Answer::Found, None, Some(record)) if self.latest.named(&record.pool).is_none() => (
                 format!("the ConfigMap {config_map} has no key {NAMED_POOL_PREFIX}{} any more", record.pool),
-                with_command(&format!("restore that key, {or_defaults}"), service, Some(&self.latest)),
+                self.with_command(&format!("restore that key, {or_defaults}"), service),
             ),
             (Answer::Found, None, _) => (
                 format!("no pool of the ConfigMap {config_map} has it now"),
-                with_command(&format!("add it to its pool again, {or_defaults}"), service, Some(&self.latest)),
+                self.with_command(&format!("add it to its pool again, {or_defaults}"), service),
             ),
         };
         let cause = format!("{vip} is from a pool with announcement fields, but {cause}");
