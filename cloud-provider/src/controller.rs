@@ -52,6 +52,7 @@ use types::annotations::{
 use types::kubernetes::{ObjectKey, ResourceVersion, ServiceKey};
 use types::ready::WARNING_REPEAT_INTERVAL;
 use types::reason::Reason;
+use types::renumbering::with_further_problem;
 use types::state_machine::Time;
 use types::undone_writes::WrittenFields;
 
@@ -656,20 +657,23 @@ impl AllocationWarning {
         if let Some(refusal) = plan.refusals.get(key) {
             let mut refusal = refusal.clone();
             if let Some(harm) = plan.unsafe_external_ips.get(key) {
-                refusal.message = format!("{}. Also, {harm}", refusal.message);
+                refusal.message = with_further_problem(&refusal.message, harm);
             }
             return Some(Self::Refused(refusal));
         }
         if let Some(message) = plan.unsafe_external_ips.get(key) {
-            let all = [Some(message), plan.outside_pool.get(key), plan.unmet_requests.get(key)];
-            return Some(Self::ExternalIpsUnsafe(
-                Vec::from_iter(all.into_iter().flatten().cloned()).join(". Also, "),
-            ));
+            let mut message = message.clone();
+            for further in
+                [plan.outside_pool.get(key), plan.unmet_requests.get(key)].into_iter().flatten()
+            {
+                message = with_further_problem(&message, further);
+            }
+            return Some(Self::ExternalIpsUnsafe(message));
         }
         if let Some(message) = plan.outside_pool.get(key) {
             // This Warning lasts, and must not hide why a later edit has no effect.
             return Some(Self::OutsidePool(match plan.unmet_requests.get(key) {
-                Some(unmet) => format!("{message}. Also, {unmet}"),
+                Some(unmet) => with_further_problem(message, unmet),
                 None => message.clone(),
             }));
         }

@@ -7,6 +7,9 @@ use crate::kubernetes::Service;
 use crate::pools::Pools;
 use serde_json::{Map, Value, json};
 
+/// How the sentence with the command begins.
+const BEFORE_COMMAND: &str = ". For another address from the pool,";
+
 /// Returns `message` and a sentence with the command, unless no field of `service` has an address.
 /// The command also removes a request for a pool that the Service cannot have, as far as `pools` show that.
 #[must_use]
@@ -22,11 +25,19 @@ pub fn with_command(message: &str, service: &Service, pools: Option<&Pools>) -> 
     let first_step = if is_in_manifest { " remove this one from the manifest, and" } else { "" };
     // Names of Services and namespaces are DNS labels, so a shell leaves them alone.
     format!(
-        "{message}. For another address from the pool,{first_step} run: kubectl patch service {} -n {} -p '{}'",
+        "{message}{BEFORE_COMMAND}{first_step} run: kubectl patch service {} -n {} -p '{}'",
         service.key.name,
         service.key.namespace,
         patch(service, pools)
     )
+}
+
+/// Returns `message` and `further` as one text. The command stays at the end, where it can be copied.
+#[must_use]
+pub fn with_further_problem(message: &str, further: &str) -> String {
+    let (problem, command) =
+        message.split_at(message.rfind(BEFORE_COMMAND).unwrap_or(message.len()));
+    format!("{problem}. Also, {further}{command}")
 }
 
 /// Returns whether the command for `service` is another one after an edit of the pools.
@@ -63,5 +74,19 @@ fn is_unavailable(pools: &Pools, name: &str, service: &Service) -> bool {
         Some(Err(_)) => false,
         // A node may be unable to read the ConfigMap.
         None => !pools.is_empty(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{BEFORE_COMMAND, with_further_problem};
+
+    #[test]
+    fn command_stays_at_the_end_of_joined_messages() {
+        let command = format!("{BEFORE_COMMAND} run: kubectl patch service web");
+        let joined = format!("first. Also, second{command}");
+        assert_eq!(with_further_problem(&format!("first{command}"), "second"), joined);
+        assert_eq!(with_further_problem("first", &format!("second{command}")), joined);
+        assert_eq!(with_further_problem("first", "second"), "first. Also, second");
     }
 }
