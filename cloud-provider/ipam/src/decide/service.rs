@@ -172,9 +172,9 @@ fn choose_addresses(
         }
         return allocate_from_any_pool(ipam, known, pools).map(Some);
     };
-    let allow_missing = service.family_policy == FamilyPolicy::PreferDualStack;
+    // An address that works is not given up because its pool has none of the other family.
     if missing_family(service, &addresses).is_some()
-        && let Some(filled) = allocate_missing(ipam, known, &addresses, allow_missing)?
+        && let Some(filled) = allocate_missing(ipam, known, &addresses, true)?
     {
         addresses = filled.addresses;
     }

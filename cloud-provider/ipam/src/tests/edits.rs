@@ -2,9 +2,12 @@
 
 use crate::state::event::Event;
 use crate::state::plan::Plan;
-use crate::tests::cluster::{IpamFixture, annotated, pools_seen, reason, service};
+use crate::tests::cluster::{
+    IpamFixture, annotated, dual_stack, pools_seen, reason, replace, service,
+};
 use types::address::Family;
 use types::kubernetes::{FamilyPolicy, Service};
+use types::ready::Ready;
 use types::reason::Reason;
 
 const POOL: &[(&str, &str)] = &[("cidr-global", "10.0.0.8/29,2001:db8::8/125")];
@@ -186,4 +189,16 @@ fn applied_annotation_with_a_lost_family_stays_and_is_refused() {
     fixture.edit(&key, |service| service.families.truncate(1));
     assert_eq!(reason(&fixture.settle(), &key), Some(Reason::StaticInvalid));
     assert_eq!(fixture.addresses(&key), "10.0.0.8,2001:db8::8");
+}
+
+#[test]
+fn replaced_service_keeps_its_address_while_it_waits_for_the_other_family() {
+    let mut fixture = IpamFixture::with_pools(&[("range-global", "10.0.0.8")]);
+    let key = fixture.store(service("shop", "web"));
+    fixture.settle();
+    fixture.report(&key, Ready::Announced);
+    let manifest = dual_stack(service("shop", "web"));
+    fixture.edit(&key, |stored| replace(stored, manifest));
+    assert_eq!(reason(&fixture.settle(), &key), Some(Reason::DualStackPoolMissing));
+    assert_eq!(fixture.addresses(&key), "10.0.0.8");
 }
