@@ -10,6 +10,7 @@ use crate::decide::decision::ServiceDecision;
 use crate::decide::moves::{move_target, move_to};
 use crate::decide::requested::check_requested;
 use crate::decide::user_request::removed_request;
+use crate::decide::wanted::wanted_vips;
 use crate::state::IpamState;
 use crate::state::address_origin::{AddressOrigin, Arrival, is_of_unchecked_copy};
 use crate::state::known_service::{KnownService, requested_vips};
@@ -154,6 +155,7 @@ pub(crate) fn holders_without_request(ipam: &IpamState, refused: &ServiceKey) ->
 pub(crate) fn may_hand_over(ipam: &IpamState, known: &KnownService) -> bool {
     let mut holders = known.held.iter().flat_map(|vip| ipam.in_use.holders(*vip));
     holders.any(|key| *key != known.service.key)
+        && known.service.options.applied.service
         && known.service.allocation_record().is_some_and(|it| it.request == UserRequest::Removed)
 }
 
@@ -182,7 +184,7 @@ fn check(
         && record.request == UserRequest::Removed
         && service.options.applied.service
         && let Some(other) =
-            requested_vips(&addresses).find_map(|vip| requester_of(ipam, service, vip))
+            requested_vips(&addresses).find_map(|vip| requester_of(ipam, pools, service, vip))
     {
         return Ok(Verdict::Fails(format!("the Service {other} asks for it")));
     }
@@ -372,7 +374,12 @@ fn has_lease(service: &Service, family: Family) -> bool {
 }
 
 /// Returns a Service of the same namespace that asks for `vip`, and cannot have it beside `holder`.
-fn requester_of<'a>(ipam: &'a IpamState, holder: &Service, vip: Vip) -> Option<&'a ServiceKey> {
+fn requester_of<'a>(
+    ipam: &'a IpamState,
+    pools: &Pools,
+    holder: &Service,
+    vip: Vip,
+) -> Option<&'a ServiceKey> {
     let others = ipam.in_use.holders(vip).filter(|key| **key != holder.key);
     for other in others.filter_map(|key| ipam.services.get(key)) {
         let key = &other.service.key;
@@ -381,6 +388,7 @@ fn requester_of<'a>(ipam: &'a IpamState, holder: &Service, vip: Vip) -> Option<&
         if key.namespace == holder.key.namespace
             && refusal == Some(Reason::StaticConflict)
             && !other.service.has_in_allocation_record(vip)
+            && wanted_vips(other, pools).is_none_or(|wanted| wanted.contains(&vip))
             && !port_overlaps(holder, &other.service, false).is_empty()
             && admission_refusal(ipam, other, vip).is_none()
         {

@@ -230,3 +230,17 @@ fn spec_that_is_set_and_removed_beside_an_applied_manifest_renumbers_nothing() {
     }
     assert_eq!(fixture.report(&key, outside_subnets()), "192.0.2.7");
 }
+
+#[test]
+fn address_is_not_given_to_a_service_that_has_it_only_in_a_field_that_does_not_count() {
+    let (mut fixture, key) = with_request(ANNOTATION, "10.0.0.5");
+    fixture.report(&key, Ready::Announced);
+    fixture.edit(&key, |service| service.loadbalancer_ips = None);
+    fixture.store(annotated("shop", "mail", "10.0.0.7"));
+    fixture.settle();
+    let mut canary = annotated("shop", "canary", "10.0.0.7");
+    canary.load_balancer_ip = Some("10.0.0.5".to_owned());
+    let canary = fixture.store(canary);
+    assert_eq!(reason(&fixture.settle(), &canary), Some(Reason::StaticConflict));
+    assert_eq!(fixture.addresses(&key), "10.0.0.5");
+}
