@@ -136,7 +136,7 @@ fn allocation_with_named_pools_and_keys_never_duplicates_an_address() -> Result<
         outcome?;
         return Ok(());
     }
-    let regressions = [3_928];
+    let regressions = [3_928, 117_509];
     for seed in (0..seeds_of("named-pools")?).chain(regressions) {
         allocation::run(seed, circumstances)?;
     }
@@ -153,7 +153,7 @@ fn allocation_goes_on_beside_a_dead_webhook_and_an_operator() -> Result<()> {
         return Ok(());
     }
     let runs = seeds_of("other-programs")?;
-    let regressions = [4_303];
+    let regressions = [4_303, 117_594];
     for seed in (0..runs).chain(regressions) {
         allocation::run(seed, circumstances)?;
     }
@@ -181,8 +181,10 @@ fn allocation_follows_removed_requests_and_restores_alike_with_and_without_a_lea
     if let Some(seed) = number("SEED")? {
         return Ok(allocation::edit_rounds::run_with_reports(seed)?);
     }
-    let regressions =
-        [183, 233, 298, 702, 794, 1_050, 1_987, 2_243, 5_361, 7_870, 9_549, 9_579, 23_314];
+    let regressions = [
+        183, 233, 298, 702, 794, 1_050, 1_987, 2_243, 5_361, 7_870, 9_549, 9_579, 23_314, 110_271,
+        200_241, 208_341, 209_616, 210_439, 232_465, 233_482, 246_977, 258_609, 272_632,
+    ];
     for seed in (0..seeds_of("restores")?).chain(regressions) {
         allocation::edit_rounds::run_with_reports(seed)?;
     }

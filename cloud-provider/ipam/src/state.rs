@@ -20,7 +20,7 @@ pub(crate) mod sharing_keys;
 pub(crate) mod sorted_vec_set;
 pub(crate) mod wait_queues;
 
-use crate::state::address_origin::erased_vips;
+use crate::state::address_origin::{erased_vips, shows_refusal};
 use crate::state::cloud_needs::{CloudNeeds, requests_nothing};
 use crate::state::event::Event;
 use crate::state::free_addresses::{AddressUsage, PoolState, Reserver};
@@ -40,7 +40,6 @@ use types::address::Vip;
 use types::kubernetes::{ObjectKey, Service, ServiceKey, ServiceType, TrafficPolicy};
 use types::placement::known_pools::KnownPools;
 use types::pools::{ParsePoolsError, Pools};
-use types::ready::Ready;
 use types::reason::Reason;
 
 /// The latest known state of the cluster, and all decisions that the watch has not confirmed yet.
@@ -465,14 +464,6 @@ impl IpamState {
         self.to_reconcile.extend(self.node_ports.members.keys().cloned());
         self.replaced_pools.push(before.unwrap_or_default());
     }
-}
-
-/// Returns whether the condition of a Service says that a provider refuses it.
-fn shows_refusal(service: &Service) -> bool {
-    let ready = service.ready().filter(|ready| ready.is_from_provider());
-    ready.and_then(Ready::problem).is_some_and(|problem| {
-        !problem.is(Reason::NoAnnouncer) && !problem.is(Reason::AnnouncerStopped)
-    })
 }
 
 /// Returns whether a node has written the status of a Service between two of its versions.

@@ -30,8 +30,10 @@ pub(super) fn restore_copy(server: &mut Server, rng: &mut Rng) {
 
 /// Returns whether nodes announce an address of that other cluster, which only a copy can have.
 pub(super) fn is_routed_copy(service: &Service) -> bool {
-    let is_chosen = service.allocation_record().is_some_and(|it| it.is_chosen_by_provider());
-    is_chosen && vips_in_status(service, ROUTED).iter().any(|vip| annotated(service).contains(vip))
+    let Some(record) = service.allocation_record() else { return false };
+    // An address that is not in the record is one that a user has fixed since, and the reference lets it stay.
+    let is_copied = |vip: &Vip| record.has(*vip) && annotated(service).contains(vip);
+    record.is_chosen_by_provider() && vips_in_status(service, ROUTED).iter().any(is_copied)
 }
 
 /// Gives `after` the conditions that go with its new status.

@@ -25,8 +25,8 @@ enum ClaimStrength {
     Refused,
     /// The Service requests the address and was not reconciled yet.
     Requested,
-    /// The Service is announced on the address, and has added this port since.
-    AnnouncedOnOtherPorts,
+    /// The Service owns the address or is announced on it, and has added this port since.
+    OnOtherPorts,
     /// The Service is announced on the address, but does not own it.
     Announced,
     /// The Service owns the address on this port.
@@ -121,15 +121,17 @@ fn is_preferred_by_nodes(
 
 /// Returns the value that decides between equally strong claims; the higher one wins. First comes a Service that
 /// is not refused, so that nothing changes without need, then one with the address in its annotation, then one
-/// that is announced on it, then one with the address in its record, then the lower key.
+/// that is announced on it, then one with the address in its record, then one whose annotation was not
+/// removed, then the lower key.
 fn tie_breaker<'a>(
     ipam: &IpamState,
     known: &'a KnownService,
     vip: Vip,
-) -> (bool, bool, bool, bool, Reverse<&'a ServiceKey>) {
+) -> (bool, bool, bool, bool, bool, Reverse<&'a ServiceKey>) {
     let service = &known.service;
+    let is_annotated = annotated_vips(service).contains(&vip);
     // Until the provider has written a removed annotation again, the record stands in for it.
-    let named = annotated_vips(service).contains(&vip)
+    let named = is_annotated
         || (is_blank(service.loadbalancer_ips.as_deref()) && service.has_in_allocation_record(vip));
     // A Service that waits for a move was refused the new address, not this one.
     let is_moving = named && known.has_edited_request();
@@ -140,6 +142,7 @@ fn tie_breaker<'a>(
         named,
         service.has_in_status(vip),
         service.has_in_allocation_record(vip),
+        is_annotated,
         Reverse(&service.key),
     )
 }
@@ -167,7 +170,7 @@ fn claim_strength(
         PortOverlap::WholeAddress => false,
     };
     if service.has_in_status(vip) && is_new_port {
-        return Some(ClaimStrength::AnnouncedOnOtherPorts);
+        return Some(ClaimStrength::OnOtherPorts);
     }
     if service.has_in_status(vip) {
         return Some(ClaimStrength::Announced);
@@ -175,6 +178,9 @@ fn claim_strength(
     let named = service.requested_addresses().unwrap_or_default();
     if !named.iter().any(|request| request.vip() == Some(vip)) {
         return None;
+    }
+    if known.owned.contains(&vip) {
+        return Some(ClaimStrength::OnOtherPorts);
     }
     Some(if refused { ClaimStrength::Refused } else { ClaimStrength::Requested })
 }

@@ -8,6 +8,8 @@ use crate::state::request::{allocated_from, metallb_ips};
 use types::address::{AddressRequest, Vip, parse_address_list};
 use types::allocation_record::{AllocationRecord, UserRequest};
 use types::kubernetes::Service;
+use types::ready::Ready;
+use types::reason::Reason;
 
 /// Where the addresses in the two address fields of a Service are from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -167,6 +169,22 @@ pub(crate) fn erased_vips(service: &Service) -> Option<Vec<Vip>> {
     Some(requested_vips(&service.allocation_record()?.addresses).collect())
 }
 
+/// Returns whether the condition of a Service says that a provider refuses it.
+pub(crate) fn shows_refusal(service: &Service) -> bool {
+    let ready = service.ready().filter(|ready| ready.is_from_provider());
+    ready.and_then(Ready::problem).is_some_and(|problem| {
+        !problem.is(Reason::NoAnnouncer) && !problem.is(Reason::AnnouncerStopped)
+    })
+}
+
+/// Returns whether the record may be older than another Service that has its addresses now. No annotation
+/// confirms it, and the Service has either lost both fields, or was refused.
+pub(crate) fn may_have_outdated_record(service: &Service) -> bool {
+    service.allocation_record().is_some()
+        && is_blank(service.loadbalancer_ips.as_deref())
+        && (requests_nothing(service) || shows_refusal(service))
+}
+
 /// Returns whether the Service shows that a user has put other addresses into its annotation.
 pub(crate) fn has_edited_annotation(service: &Service) -> bool {
     let Some(addresses) = listed_addresses(service) else { return false };
@@ -180,10 +198,9 @@ pub(crate) fn has_edited_annotation(service: &Service) -> bool {
 
 /// Returns the addresses of a Service with our label, without those that are new by an edit.
 pub(crate) fn accepted_vips(service: &Service) -> Vec<Vip> {
-    if let Some(mut erased) = erased_vips(service) {
-        // The record alone may be older than the Service that has the address now.
-        erased.retain(|vip| service.has_in_status(*vip));
-        return erased;
+    if may_have_outdated_record(service) {
+        let recorded = service.allocation_record().unwrap_or_default().addresses;
+        return requested_vips(&recorded).filter(|vip| service.has_in_status(*vip)).collect();
     }
     let mut addresses = service.requested_addresses().unwrap_or_default();
     if let Some(record) = accepted_record(service).or(service.allocation_record()) {

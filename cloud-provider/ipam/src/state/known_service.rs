@@ -1,7 +1,8 @@
 //! What the provider remembers of one Service, beside its latest version.
 
 use crate::state::address_origin::{
-    AddressOrigin, Arrival, accepted_record, accepted_vips, erased_vips, has_edited_annotation,
+    AddressOrigin, Arrival, accepted_record, accepted_vips, has_edited_annotation,
+    may_have_outdated_record,
 };
 use crate::state::allocation_record::external_ips_hash;
 use crate::state::request::{NO_REQUEST, current_request, has_new_request, noted_request};
@@ -132,7 +133,17 @@ impl KnownService {
                 self.record_removals = self.record_removals.saturating_add(1);
             }
         }
-        self.in_flight = SortedVecSet::default();
+        // A user who asks for the address of a write that has not arrived is behind those who waited for it.
+        for vip in &std::mem::take(&mut self.in_flight) {
+            let is_written =
+                service.options.by_provider.annotation || service.has_in_allocation_record(*vip);
+            if !is_written
+                && visible_vips(&service).contains(vip)
+                && !visible_vips(&self.service).contains(vip)
+            {
+                self.owned.retain(|owned| owned != vip);
+            }
+        }
         self.never_reported.retain(|vip| !service.has_in_status(*vip));
         self.note_new_ports(&service);
         self.keep_request_if_replaced(&service);
@@ -149,7 +160,7 @@ impl KnownService {
         // Nodes give a refused address to any other Service that asks for it.
         self.owned.retain(|vip| !service.was_refused(*vip));
         // A provider that starts now would know no more than that.
-        if erased_vips(&service).is_some() {
+        if may_have_outdated_record(&service) {
             let accepted = accepted_vips(&service);
             self.owned.retain(|vip| accepted.contains(vip));
         }
