@@ -294,8 +294,9 @@ impl Run {
     }
 }
 
-/// A type has no class but that of load balancers.
+/// Only a load balancer has a class, and addresses in its status: the API server removes both with the type.
 fn change_type(service: &mut Service) {
+    service.ingress.clear();
     service.load_balancer_class = None;
     service.kind = match service.kind {
         ServiceType::LoadBalancer => ServiceType::Other,
