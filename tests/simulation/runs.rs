@@ -136,7 +136,7 @@ fn allocation_with_named_pools_and_keys_never_duplicates_an_address() -> Result<
         outcome?;
         return Ok(());
     }
-    let regressions = [3_928, 117_509];
+    let regressions = [3_928, 117_509, 1_009_903];
     for seed in (0..seeds_of("named-pools")?).chain(regressions) {
         allocation::run(seed, circumstances)?;
     }
@@ -183,7 +183,8 @@ fn allocation_follows_removed_requests_and_restores_alike_with_and_without_a_lea
     }
     let regressions = [
         183, 233, 298, 702, 794, 1_050, 1_987, 2_243, 5_361, 7_870, 9_549, 9_579, 23_314, 110_271,
-        200_241, 208_341, 209_616, 210_439, 232_465, 233_482, 246_977, 258_609, 272_632,
+        200_241, 208_341, 209_616, 210_439, 232_465, 233_482, 246_977, 258_609, 272_632, 303_229,
+        374_289, 513_189, 624_194, 673_827, 1_011_693,
     ];
     for seed in (0..seeds_of("restores")?).chain(regressions) {
         allocation::edit_rounds::run_with_reports(seed)?;

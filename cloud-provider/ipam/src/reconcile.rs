@@ -48,8 +48,7 @@ pub fn reconcile(ipam: &mut IpamState) -> &Plan {
     }
     release_forbidden_addresses(ipam);
     let mut first = take_returning_to_nodes(ipam).into_iter();
-    let mut postponed = BTreeSet::new();
-    while let Some(key) = first.next().or_else(|| next_to_reconcile(ipam, &mut postponed)) {
+    while let Some(key) = first.next().or_else(|| next_to_reconcile(ipam)) {
         reserve_occupied_address(ipam, &key);
         let Some(known) = ipam.services.get(&key) else { continue };
         let (decision, need) = decide_with_cloud(ipam, known, decide_for_service(ipam, known));
@@ -79,18 +78,18 @@ fn take_returning_to_nodes(ipam: &mut IpamState) -> Vec<ServiceKey> {
     ipam.to_reconcile.extract_if(.., is_returning).collect()
 }
 
-/// Services that may have to hand an address over come last, because the refusals of the others show who asks for their addresses.
-fn next_to_reconcile(
-    ipam: &mut IpamState,
-    postponed: &mut BTreeSet<ServiceKey>,
-) -> Option<ServiceKey> {
-    while let Some(key) = ipam.to_reconcile.pop_first() {
-        if !ipam.services.get(&key).is_some_and(|known| may_hand_over(ipam, known)) {
-            return Some(key);
-        }
-        postponed.insert(key);
-    }
-    postponed.pop_first()
+/// Returns the Service with the lowest key. One that may have to hand an address over comes right after the
+/// other holders of that address, because their refusals show who asks for it.
+fn next_to_reconcile(ipam: &mut IpamState) -> Option<ServiceKey> {
+    let next = ipam.to_reconcile.iter().find(|key| !waits_for_other_holder(ipam, key))?.clone();
+    ipam.to_reconcile.take(&next)
+}
+
+fn waits_for_other_holder(ipam: &IpamState, key: &ServiceKey) -> bool {
+    let Some(known) = ipam.services.get(key) else { return false };
+    let mut holders = known.held.iter().flat_map(|vip| ipam.in_use.holders(*vip));
+    may_hand_over(ipam, known)
+        && holders.any(|other| other > key && ipam.to_reconcile.contains(other))
 }
 
 /// Writes a decision to the plan, and marks its addresses as in use.

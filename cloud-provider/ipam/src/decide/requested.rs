@@ -127,8 +127,9 @@ pub(crate) fn check_metallb_addresses(
     let name = &annotation.name;
     let addresses =
         parse_requested_addresses(service, &annotation.value, AddressField::MetalLb(name))?;
-    check_requested(ipam, known, &addresses)?;
+    // A conflict makes the holder give way, so it is reported only for a request that is valid otherwise.
     check_metallb_pool(service, pools, name, &addresses)?;
+    check_requested(ipam, known, &addresses)?;
     Ok(addresses)
 }
 

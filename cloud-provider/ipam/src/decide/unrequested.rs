@@ -10,7 +10,7 @@ use crate::decide::decision::ServiceDecision;
 use crate::decide::moves::{move_target, move_to};
 use crate::decide::requested::check_requested;
 use crate::decide::user_request::removed_request;
-use crate::decide::wanted::wanted_vips;
+use crate::decide::wanted::asks_for;
 use crate::state::IpamState;
 use crate::state::address_origin::{AddressOrigin, Arrival, is_of_unchecked_copy};
 use crate::state::known_service::{KnownService, requested_vips};
@@ -388,7 +388,7 @@ fn requester_of<'a>(
         if key.namespace == holder.key.namespace
             && refusal == Some(Reason::StaticConflict)
             && !other.service.has_in_allocation_record(vip)
-            && wanted_vips(other, pools).is_none_or(|wanted| wanted.contains(&vip))
+            && asks_for(other, pools, vip)
             && !port_overlaps(holder, &other.service, false).is_empty()
             && admission_refusal(ipam, other, vip).is_none()
         {

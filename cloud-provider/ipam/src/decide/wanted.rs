@@ -130,6 +130,15 @@ pub(crate) fn wanted_vips(known: &KnownService, pools: &Pools) -> Option<Vec<Vip
     Some(requested_vips(&addresses).collect())
 }
 
+/// Returns whether a Service that holds `vip` asks for it, and does not only have it in a field that another one overrides.
+pub(crate) fn asks_for(known: &KnownService, pools: &Pools, vip: Vip) -> bool {
+    if let Some(wanted) = wanted_vips(known, pools) {
+        return wanted.contains(&vip);
+    }
+    let specified = known.service.requested_addresses().unwrap_or_default();
+    specified.is_empty() || specified.contains(&AddressRequest::Vip(vip))
+}
+
 /// As in MetalLB, the addresses have to be in a pool, and in the requested one if there is such a request.
 pub(crate) fn check_metallb_pool(
     service: &Service,

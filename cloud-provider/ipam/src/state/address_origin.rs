@@ -178,11 +178,15 @@ pub(crate) fn shows_refusal(service: &Service) -> bool {
 }
 
 /// Returns whether the record may be older than another Service that has its addresses now. No annotation
-/// confirms it, and the Service has either lost both fields, or was refused.
+/// confirms it, and the Service has lost both fields, was refused, or is announced on other addresses.
 pub(crate) fn may_have_outdated_record(service: &Service) -> bool {
-    service.allocation_record().is_some()
-        && is_blank(service.loadbalancer_ips.as_deref())
-        && (requests_nothing(service) || shows_refusal(service))
+    if !is_blank(service.loadbalancer_ips.as_deref()) {
+        return false;
+    }
+    let Some(record) = service.allocation_record() else { return false };
+    let has_moved = !service.ingress.is_empty()
+        && !requested_vips(&record.addresses).any(|vip| service.has_in_status(vip));
+    requests_nothing(service) || shows_refusal(service) || has_moved
 }
 
 /// Returns whether the Service shows that a user has put other addresses into its annotation.
