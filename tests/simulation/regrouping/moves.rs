@@ -178,6 +178,17 @@ struct Watched {
     /// A whole round of probes was lost, or a successor may inherit it by an outdated plan. E57
     /// repairs both, and the other simulation checks that.
     may_be_duplicated: bool,
+    /// `None` unless a second edit changes its group.
+    second_edit: Option<SecondEdit>,
+}
+
+#[derive(Debug, Default)]
+struct SecondEdit {
+    /// The last node that has probed for the address.
+    prober: Option<MacAddress>,
+    /// That node has seen the edit between the release and the end of its probes. As the reference
+    /// says, the address then waits until its next owner has seen the edit, too.
+    has_ended_takeover: bool,
 }
 
 struct Run {
@@ -268,12 +279,14 @@ impl Run {
         }
         for (vip, holder) in &holders_before {
             let stays = is_single && self.may_stay(*vip, &before, &holders_before);
+            let is_edited_again = between.group_of.get(vip) != self.layout.group_of.get(vip);
             let watched = Watched {
                 holder: *holder,
                 held_at: self.at,
                 stays,
                 losses: VecDeque::new(),
                 may_be_duplicated: self.has_left_a_moving_group(*vip, &before, &between),
+                second_edit: is_edited_again.then(SecondEdit::default),
             };
             self.watched.insert(*vip, watched);
         }
@@ -360,6 +373,9 @@ impl Run {
     fn step(&mut self) {
         let now = Time::at(self.at);
         let arrived = std::mem::take(&mut self.sent);
+        for (vip, watched) in &mut self.watched {
+            watched.note_probes(self.at, *vip, &arrived, &self.hosts);
+        }
         for host in &mut self.hosts {
             host.see_edits(now);
             for frame in &arrived {
@@ -388,6 +404,22 @@ impl Watched {
         self.may_be_duplicated |= self.losses.len() >= PROBES;
     }
 
+    fn note_probes(&mut self, at: Duration, vip: Vip, frames: &[Frame], hosts: &[Host]) {
+        let Some(edit) = &mut self.second_edit else { return };
+        let is_probe =
+            |frame: &&Frame| matches!(frame.payload, Payload::Probe(ip) if ip == vip.ip());
+        edit.prober = frames.iter().find(is_probe).map(|frame| frame.from).or(edit.prober);
+        if hosts.iter().any(|host| host.node.vips.contains_key(&vip)) {
+            edit.has_ended_takeover = false;
+            return;
+        }
+        let prober = hosts.iter().find(|host| Some(host.node.mac) == edit.prober);
+        let sees_last_edit_now = |host: &Host| {
+            !host.unseen.is_empty() && host.unseen.iter().all(|(seen_at, _)| *seen_at <= at)
+        };
+        edit.has_ended_takeover |= prober.is_some_and(sees_last_edit_now);
+    }
+
     fn check(&mut self, at: Duration, vip: Vip, hosts: &[Host]) -> Result<(), String> {
         if self.may_be_duplicated {
             return Ok(());
@@ -402,6 +434,10 @@ impl Watched {
             return Err(format!("{vip} is not on {} alone, which could keep it", self.holder));
         }
         let Some(first) = first else {
+            let is_waiting = self.second_edit.as_ref().is_some_and(|edit| edit.has_ended_takeover);
+            if is_waiting && hosts.iter().any(|host| !host.unseen.is_empty()) {
+                self.held_at = at;
+            }
             if at > self.held_at + LONGEST_GAP {
                 return Err(format!("{vip} has had no owner since {:?}", self.held_at));
             }
