@@ -198,7 +198,10 @@ impl Node {
                     let answer = Input::NeighborReceived { ip, mac, gratuitous: false };
                     sent.push(self.frame(Some(frame.from), answer));
                 }
-                self.election.handle_input(now, Input::ProbeReceived { ip, mac: frame.from });
+                self.election.handle_input(
+                    now,
+                    Input::ProbeReceived { ip, mac: frame.from, is_unicast: frame.to.is_some() },
+                );
             }
         }
     }

@@ -380,7 +380,9 @@ fn connections_survive_moves_and_restarts() -> Result<()> {
 #[test]
 fn address_has_one_owner_however_nodes_group_it() -> Result<()> {
     let runs = seeds_of("regrouping")?;
-    for seed in number("SEED")?.map_or(0..runs, |seed| seed..seed + 1) {
+    let regressions = [368];
+    let all = Vec::from_iter((0..runs).chain(regressions));
+    for seed in number("SEED")?.map_or(all, |seed| vec![seed]) {
         regrouping::run(seed, OldNodes::Upgraded)?;
     }
     Ok(())
@@ -390,7 +392,7 @@ fn address_has_one_owner_however_nodes_group_it() -> Result<()> {
 fn edit_moves_an_address_only_if_it_must_and_leaves_a_former_owner() -> Result<()> {
     let runs = seeds_of("moves")?;
     let (mut stayed, mut moved) = (0, 0);
-    let regressions = [1_653];
+    let regressions = [1_653, 2_828];
     let all = Vec::from_iter((0..runs).chain(regressions));
     for seed in number("SEED")?.map_or(all, |seed| vec![seed]) {
         let outcome = regrouping::moves::run(seed)?;

@@ -396,7 +396,7 @@ impl StateMachine for HelloElection {
                 self.on_neighbor(now, ip, mac, gratuitous);
             }
             Input::EchoReceived { ip, mac } => self.on_echo(now, ip, mac),
-            Input::ProbeReceived { ip, mac } => self.on_probe(now, ip, mac),
+            Input::ProbeReceived { ip, mac, is_unicast } => self.on_probe(now, ip, mac, is_unicast),
             Input::FrameReceived(mac) => self.on_other_frame(now, mac),
             Input::LeasesChanged(recorded_owners) => self.on_recorded_owners(now, recorded_owners),
             Input::InstalledGroups(installed) => {
@@ -543,6 +543,8 @@ pub enum Input {
         ip: IpAddr,
         /// Ethernet source address.
         mac: MacAddress,
+        /// Whether it was sent to this host alone.
+        is_unicast: bool,
     },
     /// Any other frame of another host was received; its source address.
     FrameReceived(MacAddress),

@@ -51,9 +51,10 @@ impl HelloCodec {
                 echo::Kind::Other => Input::FrameReceived(header.source),
             });
         }
+        let is_unicast = header.destination.is_unicast();
         match header.ether_type {
-            EtherType::ARP => decode_arp(header.source, payload),
-            EtherType::IPV6 => decode_ndp(header.source, payload),
+            EtherType::ARP => decode_arp(header.source, is_unicast, payload),
+            EtherType::IPV6 => decode_ndp(header.source, is_unicast, payload),
             _ => self.decode_hello(header.source, frame),
         }
     }
@@ -136,10 +137,10 @@ pub(super) fn encode_request(
 }
 
 /// An ARP message tells where its sender is. A probe has no sender address, and tells what its host wants.
-fn decode_arp(mac: MacAddress, payload: &[u8]) -> DecodedFrame {
+fn decode_arp(mac: MacAddress, is_unicast: bool, payload: &[u8]) -> DecodedFrame {
     let Ok(message) = ArpMessage::decode(payload) else { return DecodedFrame::InvalidMessage(mac) };
     DecodedFrame::Input(if message.sender_ip.is_unspecified() {
-        Input::ProbeReceived { ip: message.target_ip.into(), mac }
+        Input::ProbeReceived { ip: message.target_ip.into(), mac, is_unicast }
     } else {
         Input::NeighborReceived {
             ip: message.sender_ip.into(),
@@ -151,11 +152,11 @@ fn decode_arp(mac: MacAddress, payload: &[u8]) -> DecodedFrame {
 
 /// An advertisement tells where its target is. A reply to a solicitation from `::` goes to all nodes, just as an
 /// unsolicited one does.
-fn decode_ndp(mac: MacAddress, payload: &[u8]) -> DecodedFrame {
+fn decode_ndp(mac: MacAddress, is_unicast: bool, payload: &[u8]) -> DecodedFrame {
     let Ok(message) = NdpMessage::decode(payload) else { return DecodedFrame::InvalidMessage(mac) };
     DecodedFrame::Input(match message {
         NdpMessage::Solicitation(probe) if probe.source.is_unspecified() => {
-            Input::ProbeReceived { ip: probe.target.into(), mac }
+            Input::ProbeReceived { ip: probe.target.into(), mac, is_unicast }
         }
         NdpMessage::Solicitation(_) => Input::FrameReceived(mac),
         NdpMessage::Advertisement(advertisement) => Input::NeighborReceived {
@@ -230,7 +231,11 @@ mod tests {
     fn probe_yields_the_address_that_is_asked_for() {
         for ip in [IpAddr::from(IPV4), IpAddr::from(IPV6)] {
             for to in [None, Some(OWN_MAC)] {
-                let expected = DecodedFrame::Input(Input::ProbeReceived { ip, mac: MAC });
+                let expected = DecodedFrame::Input(Input::ProbeReceived {
+                    ip,
+                    mac: MAC,
+                    is_unicast: to.is_some(),
+                });
                 assert_eq!(CODEC.decode(&encode_probe(ip, to, MAC)), expected);
             }
         }

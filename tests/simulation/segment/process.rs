@@ -286,7 +286,7 @@ impl Run {
                 Input::NeighborReceived { ip: gateway_ip(), mac, gratuitous: false }
             }
             Said::Echo(ip) => Input::EchoReceived { ip: *ip, mac },
-            Said::Ask(ip) => Input::ProbeReceived { ip: *ip, mac },
+            Said::Ask(ip) => Input::ProbeReceived { ip: *ip, mac, is_unicast: frame.to.is_some() },
             Said::Ping(_) | Said::Other => Input::FrameReceived(mac),
         };
         let clock = node.clock(now);

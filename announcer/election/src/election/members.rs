@@ -183,6 +183,10 @@ impl Member {
         is_unlisted || self.requested_hellos_at > Some(owner.received_at)
     }
 
+    pub(super) fn has_requested_hellos_within(&self, now: Time, time: Duration) -> bool {
+        self.requested_hellos_at.is_some_and(|at| now.since(at) < time)
+    }
+
     /// Returns whether its process restarts, and its kernel answers meanwhile.
     pub(super) fn is_restarting(&self, now: Time) -> bool {
         let is_answering = |time| now < self.last_hello_at + time;

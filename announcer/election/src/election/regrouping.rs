@@ -26,6 +26,8 @@ use types::state_machine::Time;
 
 /// Time that the other nodes get to see an edit.
 const REGROUPING_TIME: Duration = Duration::from_secs(15);
+/// A node that waits for an address asks its holder again within this time.
+const UNICAST_PROBE_WINDOW: Duration = Duration::from_secs(1);
 
 /// What this node remembers of addresses that have recently changed their group.
 #[derive(Debug, Clone, Default)]
@@ -36,6 +38,8 @@ pub(super) struct Regrouping {
     takeable: BTreeMap<GroupId, GroupAge>,
     /// Groups whose owner has asked for a leaving address.
     requested: BTreeSet<GroupId>,
+    /// When the owner of the new group has last probed for an address by unicast.
+    unicast_probe_at: BTreeMap<Vip, Time>,
     /// Addresses that have left the group of another node: that node, and until when it counts as
     /// having them.
     elsewhere: BTreeMap<Vip, (NodeName, Time)>,
@@ -195,14 +199,24 @@ impl HelloElection {
         }
     }
 
-    /// Handles a probe for `ip`. The owner of its group is ready to install the address.
-    pub(super) fn on_probe(&mut self, now: Time, ip: IpAddr, mac: MacAddress) {
+    /// Handles a probe for `ip`. The owner of its group may be ready to install the address.
+    pub(super) fn on_probe(&mut self, now: Time, ip: IpAddr, mac: MacAddress, is_unicast: bool) {
         self.on_other_frame(now, mac);
         let Some((vip, group_id)) = self.new_group_of(ip) else { return };
-        let claimant = self.members.live_claimant(group_id, now);
-        if claimant.is_some_and(|(member, _)| member.macs.contains(&mac)) {
-            self.request_if_leaving(vip, group_id);
+        let Some((owner, _)) = self.members.live_claimant(group_id, now) else { return };
+        if !owner.macs.contains(&mac) {
+            return;
         }
+        // A node that has missed a hello of ours probes by unicast, too, although it may not have seen the edit.
+        // It requests hellos right afterwards (E14). But behind switches that answer ARP, only unicast arrives.
+        if is_unicast {
+            let earlier = self.regrouping.unicast_probe_at.insert(vip, now);
+            let is_repeated = earlier.is_some_and(|at| now.since(at) < UNICAST_PROBE_WINDOW);
+            if !is_repeated || owner.has_requested_hellos_within(now, UNICAST_PROBE_WINDOW) {
+                return;
+            }
+        }
+        self.request_if_leaving(vip, group_id);
     }
 
     /// Handles an announcement of `vip` by the host at `mac`, which has installed it.
@@ -270,6 +284,9 @@ impl HelloElection {
         }
         self.regrouping.old_groups = old_groups;
         self.end_old_claims(now);
+        if self.regrouping.old_groups.is_empty() {
+            self.regrouping.unicast_probe_at.clear();
+        }
     }
 
     /// Returns whether this node or a member will own the group. Any other node would take a leaving

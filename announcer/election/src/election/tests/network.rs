@@ -40,6 +40,8 @@ pub(super) struct SimulatedNetwork {
     pub(super) multicast: bool,
     /// The hellos of all owners are lost.
     pub(super) drops_owner_hellos: bool,
+    /// The switch answers probes to all hosts itself, and passes none on.
+    pub(super) suppresses_arp: bool,
     /// No node has a fence.
     pub(super) is_unfenced: bool,
     /// Until then no election learns that its addresses are installed or removed.
@@ -85,6 +87,7 @@ impl SimulatedNetwork {
             now: Time::START,
             multicast: true,
             drops_owner_hellos: false,
+            suppresses_arp: false,
             is_unfenced: false,
             installs_paused_until: Time::START,
             recorded_owners: has_api.then(Arc::default),
@@ -285,8 +288,10 @@ impl SimulatedNetwork {
                         && to.is_none_or(|to| to == node.mac)
                 });
                 let answers: Vec<_> = answers.map(|(_, node)| node.mac).collect();
-                for node in self.receivers(from, to) {
-                    node.election.handle_input(now, Input::ProbeReceived { ip, mac });
+                let is_unicast = to.is_some();
+                let arrives = is_unicast || !self.suppresses_arp;
+                for node in self.receivers(from, to).filter(|_| arrives) {
+                    node.election.handle_input(now, Input::ProbeReceived { ip, mac, is_unicast });
                 }
                 for mac in answers {
                     let answer = Input::NeighborReceived { ip, mac, gratuitous: false };

@@ -2,6 +2,7 @@
 
 use super::network::{MS, SimulatedNetwork, default_group_id};
 use super::{SECOND, three_nodes_with_owner};
+use crate::election::Input;
 use crate::model::hello::{GroupId, GroupName};
 use crate::model::vip_groups::{EligibleNodes, TakeoverReason, VipGroup};
 use std::collections::BTreeSet;
@@ -9,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use types::address::Vip;
 use types::kubernetes::{NodeHealth, NodeName};
+use types::state_machine::StateMachine;
 
 fn pool_group_name() -> GroupName {
     GroupName("lease:kube-system/plndr-svcs-lock@pool:dmz".to_owned())
@@ -136,4 +138,37 @@ fn owner_that_loses_its_group_to_an_earlier_view_is_a_former_owner() {
     network.run(SECOND);
     assert_eq!(network.owner(), other);
     assert_eq!(network.nodes[owner].election.take_given_vips(), [second].into());
+}
+
+/// The same, and the default group has an address, too. So that of the pool has to move if it joins the default group.
+fn pool_beside_a_default_group_in_use() -> (SimulatedNetwork, usize, usize) {
+    let (mut network, owner, other) = pool_on_another_node();
+    for viewer in 0..3 {
+        add_second_address(&mut network, viewer);
+    }
+    (network, owner, other)
+}
+
+#[test]
+fn probe_of_its_kernel_takes_no_address_from_a_node_that_has_seen_the_edit_first() {
+    let (mut network, owner, other) = pool_beside_a_default_group_in_use();
+    see_no_pool(&mut network, other);
+    network.run(SECOND);
+    let (ip, mac) = ([192, 0, 2, 7].into(), network.nodes[owner].mac);
+    for is_unicast in [true, true, false] {
+        let probe = Input::ProbeReceived { ip, mac, is_unicast };
+        network.nodes[other].election.handle_input(network.now, probe);
+        network.run(SECOND * 2);
+        assert_eq!(holders(&network).contains(&other), is_unicast);
+    }
+}
+
+#[test]
+fn address_reaches_its_next_owner_behind_a_switch_that_answers_arp() {
+    let (mut network, owner, other) = pool_beside_a_default_group_in_use();
+    network.suppresses_arp = true;
+    see_no_pool(&mut network, other);
+    see_no_pool(&mut network, owner);
+    network.run(SECOND);
+    assert_eq!(holders(&network), [owner]);
 }
