@@ -4,6 +4,7 @@ use crate::election::address_probe::Responder;
 use crate::election::group_index::GroupsByVip;
 use crate::election::handover::install_timeout;
 use crate::election::provisional::CONFIRMATION_TIME;
+use crate::election::takeover::RELEASE_GRACE;
 use crate::election::timers::Timer;
 use crate::election::{ElectionEvent, HelloElection, ReleaseReason};
 use crate::model::hello::{
@@ -148,8 +149,20 @@ impl HelloElection {
         let same_instance = hello.sender.instance_name() == self.options.sender.instance_name();
         for statement in &hello.statements {
             if same_instance || self.is_control_plane_group(statement.group) {
+                if effect.lost_hellos > 0 && hello.kind != HelloKind::Goodbye {
+                    self.allow_for_lost_offer(now, statement);
+                }
                 self.on_statement(now, id, hello, mac, statement);
             }
+        }
+    }
+
+    /// Gives the successor time to be heard, if a lost hello may have offered it a group that is released now (E19).
+    fn allow_for_lost_offer(&mut self, now: Time, statement: &Statement) {
+        if statement.state == ReportedState::Released
+            && let Some(state) = self.groups.get_mut(&statement.group)
+        {
+            state.reserved_until = state.reserved_until.max(now + RELEASE_GRACE);
         }
     }
 

@@ -18,7 +18,7 @@ use types::state_machine::Time;
 /// Longest wait for the first view of the Leases before a group without owner is taken over.
 const LEASE_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Wait for a "released" message after an owner stopped claiming a group.
-const RELEASE_GRACE: Duration = Duration::from_millis(100);
+pub(super) const RELEASE_GRACE: Duration = Duration::from_millis(100);
 /// The same where a peer that is not heard reads the same record. One of version 0.2.0 has the addresses by then, so probes
 /// find it; probes that both send at once find nobody.
 const UNHEARD_PEER_GRACE: Duration = Duration::from_millis(300);

@@ -33,6 +33,7 @@ pub(crate) struct Node {
     desired: DesiredState,
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "faults that can be combined")]
 pub(super) struct SimulatedNetwork {
     pub(super) nodes: Vec<Node>,
     pub(super) now: Time,
