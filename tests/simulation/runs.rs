@@ -238,7 +238,8 @@ fn gaps_and_overlaps_stay_within_bounds() -> Result<()> {
     }
     let runs = seeds_of("segment")?;
     let mut all = segment::Outcome::default();
-    for seed in 0..runs {
+    let with_preferred_nodes = [3_705];
+    for seed in (0..runs).chain(with_preferred_nodes) {
         all = all.and(segment::run(seed, segment::Circumstances::USUAL)?);
     }
     for seed in SEGMENT_REGRESSIONS {
@@ -359,7 +360,8 @@ fn address_moves_only_when_its_owner_cannot_serve_and_no_port_is_shut() -> Resul
         return replay_segment(seed, segment::Circumstances::HARMLESS);
     }
     let runs = seeds_of("harmless")?;
-    for seed in 0..runs {
+    let with_preferred_nodes = [3_443];
+    for seed in (0..runs).chain(with_preferred_nodes) {
         segment::run(seed, segment::Circumstances::HARMLESS)?;
     }
     for seed in HARMLESS_REGRESSIONS {
@@ -392,7 +394,7 @@ fn address_has_one_owner_however_nodes_group_it() -> Result<()> {
 fn edit_moves_an_address_only_if_it_must_and_leaves_a_former_owner() -> Result<()> {
     let runs = seeds_of("moves")?;
     let (mut stayed, mut moved) = (0, 0);
-    let regressions = [1_653, 2_828];
+    let regressions = [1_653, 2_828, 4_382];
     let all = Vec::from_iter((0..runs).chain(regressions));
     for seed in number("SEED")?.map_or(all, |seed| vec![seed]) {
         let outcome = regrouping::moves::run(seed)?;

@@ -189,6 +189,9 @@ struct SecondEdit {
     /// That node has seen the edit between the release and the end of its probes. As the reference
     /// says, the address then waits until its next owner has seen the edit, too.
     has_ended_takeover: bool,
+    /// When the node that had the address has seen the edit. If its offer was on the way by then, both
+    /// nodes have the address until E57 repairs that, as the reference says.
+    seen_by_holder_at: Option<Duration>,
 }
 
 struct Run {
@@ -374,7 +377,7 @@ impl Run {
         let now = Time::at(self.at);
         let arrived = std::mem::take(&mut self.sent);
         for (vip, watched) in &mut self.watched {
-            watched.note_probes(self.at, *vip, &arrived, &self.hosts);
+            watched.note_second_edit(self.at, *vip, &arrived, &self.hosts);
         }
         for host in &mut self.hosts {
             host.see_edits(now);
@@ -404,19 +407,22 @@ impl Watched {
         self.may_be_duplicated |= self.losses.len() >= PROBES;
     }
 
-    fn note_probes(&mut self, at: Duration, vip: Vip, frames: &[Frame], hosts: &[Host]) {
+    fn note_second_edit(&mut self, at: Duration, vip: Vip, frames: &[Frame], hosts: &[Host]) {
         let Some(edit) = &mut self.second_edit else { return };
         let is_probe =
             |frame: &&Frame| matches!(frame.payload, Payload::Probe(ip) if ip == vip.ip());
         edit.prober = frames.iter().find(is_probe).map(|frame| frame.from).or(edit.prober);
+        let sees_last_edit_now = |host: &Host| {
+            !host.unseen.is_empty() && host.unseen.iter().all(|(seen_at, _)| *seen_at <= at)
+        };
+        if hosts.iter().any(|host| host.node.mac == self.holder && sees_last_edit_now(host)) {
+            edit.seen_by_holder_at = Some(at);
+        }
         if hosts.iter().any(|host| host.node.vips.contains_key(&vip)) {
             edit.has_ended_takeover = false;
             return;
         }
         let prober = hosts.iter().find(|host| Some(host.node.mac) == edit.prober);
-        let sees_last_edit_now = |host: &Host| {
-            !host.unseen.is_empty() && host.unseen.iter().all(|(seen_at, _)| *seen_at <= at)
-        };
         edit.has_ended_takeover |= prober.is_some_and(sees_last_edit_now);
     }
 
@@ -451,6 +457,11 @@ impl Watched {
             self.holder = first;
             self.held_at = at;
         } else if at > self.held_at + LONGEST_HANDOVER {
+            let seen_at = self.second_edit.as_ref().and_then(|edit| edit.seen_by_holder_at);
+            if seen_at.is_some_and(|seen_at| seen_at >= self.held_at) {
+                self.may_be_duplicated = true;
+                return Ok(());
+            }
             return Err(format!("{vip} has had two owners since {:?}", self.held_at));
         }
         Ok(())

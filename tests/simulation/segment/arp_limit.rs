@@ -26,6 +26,12 @@ impl RecentFrames {
         frames.push_back(now);
         frames.len()
     }
+
+    fn within_second(&self, now: Duration, ip: IpAddr) -> usize {
+        let [ipv4, ipv6] = &self.0;
+        let frames = if ip.is_ipv4() { ipv4 } else { ipv6 };
+        frames.iter().filter(|at| now < **at + ms(1_000)).count()
+    }
 }
 
 impl Run {
@@ -49,11 +55,19 @@ impl Run {
 
     /// Lets the switch inspect a frame of a node's process or kernel.
     pub(super) fn inspect(&mut self, who: usize, ip: IpAddr) {
+        let other_nodes = self.scene.nodes.saturating_sub(1);
         let (Some(limit), Some(node)) = (self.scene.port_limit, self.nodes.get_mut(who)) else {
             return;
         };
         let count = node.recent_frames.count(self.now, ip);
-        if count > limit {
+        // As the reference says, the first probes of a pause are answered on top of what the process has sent.
+        let clock = node.clock(self.now);
+        let paused = node.process.as_ref().filter(|process| self.now < process.paused_until);
+        let are_first_answers = self.scene.arp_cap.is_some()
+            && paused.is_some_and(|process| {
+                count <= process.recent_frames.within_second(clock, ip) + other_nodes
+            });
+        if count > limit && !are_first_answers {
             self.wrong(format!("the switch shuts the port of n{who}: {count} frames in a second"));
         }
     }
