@@ -183,8 +183,9 @@ impl Member {
         is_unlisted || self.requested_hellos_at > Some(owner.received_at)
     }
 
-    pub(super) fn has_requested_hellos_within(&self, now: Time, time: Duration) -> bool {
-        self.requested_hellos_at.is_some_and(|at| now.since(at) < time)
+    /// Returns whether a probe of this member may belong to its last request for hellos (E14).
+    pub(super) fn has_just_requested_hellos(&self, now: Time) -> bool {
+        self.requested_hellos_at.is_some_and(|at| now.since(at) < self.interval * 2)
     }
 
     /// Returns whether its process restarts, and its kernel answers meanwhile.

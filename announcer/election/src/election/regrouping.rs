@@ -14,7 +14,7 @@
 use crate::election::group_index::GroupsByVip;
 use crate::election::timers::Timer;
 use crate::election::{HelloElection, ReleaseReason};
-use crate::model::hello::{GroupId, GroupName};
+use crate::model::hello::{GroupId, GroupName, SenderId};
 use crate::model::vip_groups::{TakeoverReason, VipGroup, VipGroups};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -26,8 +26,8 @@ use types::state_machine::Time;
 
 /// Time that the other nodes get to see an edit.
 const REGROUPING_TIME: Duration = Duration::from_secs(15);
-/// A node that waits for an address asks its holder again within this time.
-const UNICAST_PROBE_WINDOW: Duration = Duration::from_secs(1);
+/// A node that waits for addresses asks their holder again within this time, also if its ARP budget is used up.
+const UNICAST_PROBE_WINDOW: Duration = Duration::from_millis(1_200);
 
 /// What this node remembers of addresses that have recently changed their group.
 #[derive(Debug, Clone, Default)]
@@ -38,8 +38,8 @@ pub(super) struct Regrouping {
     takeable: BTreeMap<GroupId, GroupAge>,
     /// Groups whose owner has asked for a leaving address.
     requested: BTreeSet<GroupId>,
-    /// When the owner of the new group has last probed for an address by unicast.
-    unicast_probe_at: BTreeMap<Vip, Time>,
+    /// When the owner of a new group has last probed by unicast, for any of its addresses: with many, each is probed seldom.
+    unicast_probe_at: BTreeMap<SenderId, Time>,
     /// Addresses that have left the group of another node: that node, and until when it counts as
     /// having them.
     elsewhere: BTreeMap<Vip, (NodeName, Time)>,
@@ -208,11 +208,11 @@ impl HelloElection {
             return;
         }
         // A node that has missed a hello of ours probes by unicast, too, although it may not have seen the edit.
-        // It requests hellos right afterwards (E14). But behind switches that answer ARP, only unicast arrives.
+        // It requests hellos at the same time (E14). But behind switches that answer ARP, only unicast arrives.
         if is_unicast {
-            let earlier = self.regrouping.unicast_probe_at.insert(vip, now);
+            let earlier = self.regrouping.unicast_probe_at.insert(owner.id, now);
             let is_repeated = earlier.is_some_and(|at| now.since(at) < UNICAST_PROBE_WINDOW);
-            if !is_repeated || owner.has_requested_hellos_within(now, UNICAST_PROBE_WINDOW) {
+            if !is_repeated || owner.has_just_requested_hellos(now) {
                 return;
             }
         }

@@ -3,6 +3,7 @@
 use super::network::{MS, SimulatedNetwork, default_group_id};
 use super::{SECOND, three_nodes_with_owner};
 use crate::election::Input;
+use crate::model::arp_budget::{ArpBudget, MIN_CAP};
 use crate::model::hello::{GroupId, GroupName};
 use crate::model::vip_groups::{EligibleNodes, TakeoverReason, VipGroup};
 use std::collections::BTreeSet;
@@ -170,5 +171,36 @@ fn address_reaches_its_next_owner_behind_a_switch_that_answers_arp() {
     see_no_pool(&mut network, other);
     see_no_pool(&mut network, owner);
     network.run(SECOND);
+    assert_eq!(holders(&network), [owner]);
+}
+
+#[test]
+fn many_addresses_move_behind_such_a_switch_under_a_cap() {
+    let (mut network, owner, other) = pool_beside_a_default_group_in_use();
+    let more = (20..28).map(|host| format!("192.0.2.{host}").parse::<Vip>().unwrap());
+    for viewer in 0..3 {
+        network.set_desired(viewer, |desired| {
+            let pool = Arc::make_mut(&mut desired.groups).get_mut(&(&pool_group_name()).into());
+            Arc::make_mut(pool.unwrap()).vips.extend(more.clone());
+        });
+    }
+    network.run(SECOND * 5);
+    network.suppresses_arp = true;
+    network.nodes[owner].election.share_budget(ArpBudget::new(Some(MIN_CAP)));
+    see_no_pool(&mut network, other);
+    see_no_pool(&mut network, owner);
+    network.run(SECOND * 3);
+    assert_eq!(network.nodes[other].installed_vips, BTreeSet::new());
+}
+
+#[test]
+fn address_moves_behind_such_a_switch_while_its_next_owner_waits_for_a_restart() {
+    let (mut network, owner, other) = pool_beside_a_default_group_in_use();
+    network.suppresses_arp = true;
+    see_no_pool(&mut network, other);
+    see_no_pool(&mut network, owner);
+    // As often as a node does while the process of a third one restarts.
+    network.nodes[owner].election.request_hellos(network.now);
+    network.run(SECOND / 2);
     assert_eq!(holders(&network), [owner]);
 }
