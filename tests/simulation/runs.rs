@@ -238,8 +238,9 @@ fn gaps_and_overlaps_stay_within_bounds() -> Result<()> {
     }
     let runs = seeds_of("segment")?;
     let mut all = segment::Outcome::default();
-    let with_preferred_nodes = [3_705];
-    for seed in (0..runs).chain(with_preferred_nodes) {
+    // Unlike the regression seeds below, this one needs today's scenes, which have preferred nodes.
+    let offer_is_lost = [3_705];
+    for seed in (0..runs).chain(offer_is_lost) {
         all = all.and(segment::run(seed, segment::Circumstances::USUAL)?);
     }
     for seed in SEGMENT_REGRESSIONS {
@@ -360,8 +361,9 @@ fn address_moves_only_when_its_owner_cannot_serve_and_no_port_is_shut() -> Resul
         return replay_segment(seed, segment::Circumstances::HARMLESS);
     }
     let runs = seeds_of("harmless")?;
-    let with_preferred_nodes = [3_443];
-    for seed in (0..runs).chain(with_preferred_nodes) {
+    // Unlike the regression seeds below, this one needs today's scenes, which have preferred nodes.
+    let pause_after_full_budget = [3_443];
+    for seed in (0..runs).chain(pause_after_full_budget) {
         segment::run(seed, segment::Circumstances::HARMLESS)?;
     }
     for seed in HARMLESS_REGRESSIONS {

@@ -169,6 +169,39 @@ fn released_group_is_left_to_the_target_of_the_handover() {
 }
 
 #[test]
+fn released_group_waits_after_a_lost_hello_unless_its_owner_shuts_down() {
+    for (lost_hellos, kind, waits) in [
+        (0, HelloKind::Regular, false),
+        (1, HelloKind::Regular, true),
+        (1, HelloKind::Goodbye, false),
+    ] {
+        let (mut network, owner) = three_nodes_with_owner();
+        let first_rank = {
+            let (mut twin, _) = three_nodes_with_owner();
+            twin.nodes[owner].is_running = false;
+            twin.run(SECOND);
+            twin.owner()
+        };
+        for node in 0..3 {
+            network.nodes[node].is_running = node == first_rank;
+        }
+        let claim = forged_hello(&mut network, owner, first_rank, 1, ReportedState::Owned);
+        let mut release = forged_hello(&mut network, owner, first_rank, 1, ReportedState::Released);
+        release.sequence = claim.sequence + ((1 + lost_hellos) << Hello::UNICAST_SEQUENCE_BITS);
+        release.kind = kind;
+        let (now, mac) = (network.now, network.nodes[owner].mac);
+        for hello in [claim, release] {
+            let input = Input::HelloReceived { hello, mac };
+            network.nodes[first_rank].election.handle_input(now, input);
+        }
+        network.run(MS * 50);
+        assert_eq!(network.owners().is_empty(), waits, "{lost_hellos} lost, {kind:?}");
+        network.run(MS * 60);
+        assert_eq!(network.owners(), [first_rank]);
+    }
+}
+
+#[test]
 fn lease_of_a_holder_without_claim_is_corrected() {
     let (mut network, owner) = three_nodes_with_owner();
     let other = (owner + 1) % 3;
