@@ -33,6 +33,8 @@ const HIGHEST_LOSS: usize = 50;
 /// Longest time for which both nodes of a handover have an address: the hellos of two intervals
 /// may be lost, and the old owner then waits for two more (E29).
 const LONGEST_HANDOVER: Duration = Duration::from_millis(200);
+/// The same if the old owner sees a second edit meanwhile: one of the two yields to its rival (E57).
+const LONGEST_CROSSED_HANDOVER: Duration = Duration::from_secs(1);
 /// Longest time without an owner: one pause between the probes of an address that a rival had.
 const LONGEST_GAP: Duration = Duration::from_millis(750);
 /// So many lost ARP frames in [`PROBE_ROUND`] make an address look free.
@@ -456,12 +458,13 @@ impl Watched {
         if second.is_none() {
             self.holder = first;
             self.held_at = at;
-        } else if at > self.held_at + LONGEST_HANDOVER {
-            let seen_at = self.second_edit.as_ref().and_then(|edit| edit.seen_by_holder_at);
-            if seen_at.is_some_and(|seen_at| seen_at >= self.held_at) {
-                self.may_be_duplicated = true;
-                return Ok(());
-            }
+            return Ok(());
+        }
+        let seen_at = self.second_edit.as_ref().and_then(|edit| edit.seen_by_holder_at);
+        let handover = self.held_at..=self.held_at + LONGEST_HANDOVER;
+        let is_crossed = seen_at.is_some_and(|seen_at| handover.contains(&seen_at));
+        let longest = if is_crossed { LONGEST_CROSSED_HANDOVER } else { LONGEST_HANDOVER };
+        if at > self.held_at + longest {
             return Err(format!("{vip} has had two owners since {:?}", self.held_at));
         }
         Ok(())
