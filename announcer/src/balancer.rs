@@ -29,9 +29,9 @@ use crate::balancer::driver::Driver;
 use crate::balancer::metrics::BalancerMetrics;
 use crate::balancer::status::PublishedBalancer;
 use crate::config::standalone::StandaloneConfig;
-use crate::context::Context;
+use crate::context::{Context, UnhealthyBalancers};
 use crate::daemon::Daemon;
-use announcer_core::balancer::{Frontend, LoadBalancerConfig};
+use announcer_core::balancer::LoadBalancerConfig;
 use announcer_core::model::host_network::HostNetwork;
 use anyhow::Context as _;
 use shared::kube_client::connector::ApiServers;
@@ -87,8 +87,10 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
         network_rx: context.network.subscribe(),
     };
     let (published_tx, published_rx) = watch::channel(Vec::new());
-    daemon
-        .spawn("balancer health", report_refusing(published_rx.clone(), context.refusing.clone()));
+    daemon.spawn(
+        "balancer health",
+        report_unhealthy(published_rx.clone(), context.unhealthy_balancers.clone()),
+    );
     daemon.add_status_part(move |status| {
         published_rx
             .borrow()
@@ -107,15 +109,22 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
     Ok(())
 }
 
-/// Keeps the load balancers that take no connections in `refusing_tx`; never ends.
-async fn report_refusing(
+/// Keeps `unhealthy_tx` up to date; never ends.
+async fn report_unhealthy(
     mut published_rx: watch::Receiver<Vec<PublishedBalancer>>,
-    refusing_tx: watch::Sender<BTreeSet<Frontend>>,
+    unhealthy_tx: watch::Sender<UnhealthyBalancers>,
 ) {
     while published_rx.changed().await.is_ok() {
-        let all = published_rx.borrow_and_update();
-        let refusing = all.iter().filter(|balancer| !balancer.accepting);
-        send_if_changed(&refusing_tx, refusing.map(|balancer| balancer.pool.frontend).collect());
+        let mut unhealthy = UnhealthyBalancers::default();
+        for balancer in published_rx.borrow_and_update().iter() {
+            if !balancer.accepting {
+                unhealthy.refusing.insert(balancer.pool.frontend);
+            }
+            if !balancer.pool.lock().rules.has_passing_backend() {
+                unhealthy.failing.insert(balancer.pool.frontend);
+            }
+        }
+        send_if_changed(&unhealthy_tx, unhealthy);
     }
     std::future::pending().await
 }

@@ -110,8 +110,8 @@ pub(crate) struct Context {
     pub(crate) rings: RingChannels,
     /// From direct server return: whether the answers to connections of egress arrive.
     pub(crate) answers: watch::Sender<AnswerState>,
-    /// From the load balancer: those that take no connections.
-    pub(crate) refusing: watch::Sender<BTreeSet<Frontend>>,
+    /// From the load balancer: those that take no connections, or whose checks fail.
+    pub(crate) unhealthy_balancers: watch::Sender<UnhealthyBalancers>,
     /// From the watch of Services: the identity of the cluster.
     pub(crate) cluster_id: watch::Sender<ClusterIdState>,
     /// From the watches and the check of the API: how current Services and EndpointSlices are.
@@ -134,6 +134,15 @@ pub(crate) struct Queues {
     pub(crate) events_rx: mpsc::Receiver<Event>,
     pub(crate) election_events_rx: mpsc::Receiver<InterfaceEvent>,
     pub(crate) report_requests_rx: mpsc::Receiver<oneshot::Sender<ServiceReport>>,
+}
+
+/// The load balancers that do not work well.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct UnhealthyBalancers {
+    /// They take no connections.
+    pub(crate) refusing: BTreeSet<Frontend>,
+    /// None of their backends has passed its last check.
+    pub(crate) failing: BTreeSet<Frontend>,
 }
 
 impl Context {
@@ -194,7 +203,7 @@ impl Context {
             lease_owner: LeaseOwner::default(),
             rings: RingChannels::default(),
             answers: watch::Sender::default(),
-            refusing: watch::Sender::default(),
+            unhealthy_balancers: watch::Sender::default(),
             cluster_id: watch::Sender::default(),
             view: ViewState::default(),
             kube_proxy: KubeProxy::default(),

@@ -338,10 +338,18 @@ impl Driver {
             loop {
                 let result = checker.next_result().await;
                 let error = result.clone().err();
-                let state = pool.lock().rules.record_check(clock.now(), backend, result);
-                let Some(state) = state else { continue };
-                log_backend_state(listener, backend, state, error.as_deref());
-                changed.notify_one();
+                let (state, is_passing_changed) = {
+                    let rules = &mut pool.lock().rules;
+                    let was_passing = rules.has_passing_backend();
+                    let state = rules.record_check(clock.now(), backend, result);
+                    (state, was_passing != rules.has_passing_backend())
+                };
+                if let Some(state) = state {
+                    log_backend_state(listener, backend, state, error.as_deref());
+                }
+                if state.is_some() || is_passing_changed {
+                    changed.notify_one();
+                }
             }
         })
     }

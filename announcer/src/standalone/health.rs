@@ -3,7 +3,7 @@
 use crate::balancer::health_check::{CheckTarget, Checker};
 use crate::config::DaemonConfig;
 use crate::config::vips::{CheckSubject, VipCheck};
-use crate::context::Context;
+use crate::context::{Context, UnhealthyBalancers};
 use crate::daemon::Daemon;
 use crate::subprocess::{self, Failure};
 use announcer_core::balancer::{
@@ -13,28 +13,39 @@ use announcer_core::health::checks::VipCheckMonitor;
 use announcer_core::model::peer_vip::{HealthByPeerVip, PeerVip, PeerVipHealth};
 use announcer_core::planner::state::Event;
 use shared::tasks::{AbortOnDrop, send_if_changed};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval};
 
 /// The state of the check of each VIP that has one, by the name of the VIP.
-type CheckResults = BTreeMap<String, Result<(), String>>;
+type CheckResults = BTreeMap<String, CheckState>;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum CheckState {
+    Passing,
+    /// The last check has failed, but not yet `fall` in a row.
+    Failing,
+    /// With the reason.
+    Failed(String),
+}
 
 pub(super) fn start(context: &Context, daemon: &mut Daemon) {
     let (results_tx, results_rx) = watch::channel(CheckResults::new());
     let task = report_health(
         context.latest_config_rx.clone(),
-        context.refusing.subscribe(),
+        context.unhealthy_balancers.subscribe(),
         results_tx,
         context.events_tx.clone(),
     );
     daemon.spawn("VIP health", task);
     daemon.add_status_part(move |status| {
-        for (name, result) in results_rx.borrow().iter() {
-            let note = |error| format!("the check of the VIP {name:?} fails on this host: {error}");
-            status.notes.extend(result.as_ref().err().map(note));
+        for (name, state) in results_rx.borrow().iter() {
+            if let CheckState::Failed(error) = state {
+                let note = format!("the check of the VIP {name:?} fails on this host: {error}");
+                status.notes.push(note);
+            }
         }
     });
 }
@@ -42,7 +53,7 @@ pub(super) fn start(context: &Context, daemon: &mut Daemon) {
 /// Runs the checks of the configuration, and tells the planner the health for all VIPs whenever it changes; never ends.
 async fn report_health(
     mut config_rx: watch::Receiver<Arc<DaemonConfig>>,
-    mut refusing_rx: watch::Receiver<BTreeSet<Frontend>>,
+    mut balancers_rx: watch::Receiver<UnhealthyBalancers>,
     results_tx: watch::Sender<CheckResults>,
     events_tx: mpsc::Sender<Event>,
 ) {
@@ -52,9 +63,9 @@ async fn report_health(
         let config = Arc::clone(&config_rx.borrow_and_update());
         update_checks(&mut running, &config, &results_tx);
         let health = {
-            let (results, refusing) =
-                (results_rx.borrow_and_update(), refusing_rx.borrow_and_update());
-            health_by_vip(&config, &results, &refusing)
+            let (results, balancers) =
+                (results_rx.borrow_and_update(), balancers_rx.borrow_and_update());
+            health_by_vip(&config, &results, &balancers)
         };
         if reported.as_ref() != Some(&health) {
             reported = Some(health.clone());
@@ -62,7 +73,7 @@ async fn report_health(
         }
         tokio::select! {
             Ok(()) = config_rx.changed() => {}
-            Ok(()) = refusing_rx.changed() => {}
+            Ok(()) = balancers_rx.changed() => {}
             _ = results_rx.changed() => {}
         }
     }
@@ -84,7 +95,8 @@ fn update_checks(
         let kept = before.remove(name).filter(|(known, _)| known == check);
         running.insert(name.clone(), kept.unwrap_or_else(start));
         let known = results_tx.borrow().get(name).cloned();
-        results.insert(name.clone(), known.unwrap_or_else(|| Err("no result yet".to_owned())));
+        let first = || CheckState::Failed("no result yet".to_owned());
+        results.insert(name.clone(), known.unwrap_or_else(first));
     }
     send_if_changed(results_tx, results);
 }
@@ -93,7 +105,7 @@ fn update_checks(
 fn health_by_vip(
     config: &DaemonConfig,
     results: &CheckResults,
-    refusing: &BTreeSet<Frontend>,
+    UnhealthyBalancers { refusing, failing }: &UnhealthyBalancers,
 ) -> HealthByPeerVip {
     let Some(standalone) = config.mode.standalone() else { return HealthByPeerVip::new() };
     let planner = &config.planner;
@@ -111,16 +123,21 @@ fn health_by_vip(
                 || balancer.health_check.kind != CheckKind::Passive
                 || refusing.contains(&balancer.frontend)
         };
-        let mut counted = balancers().filter(counts).peekable();
-        let can_serve = counted.peek().is_none()
-            || counted.any(|balancer| !refusing.contains(&balancer.frontend));
+        let counted = Vec::from_iter(balancers().filter(counts).map(|balancer| balancer.frontend));
+        let accepting = || counted.iter().filter(|frontend| !refusing.contains(frontend));
+        let can_serve = counted.is_empty() || accepting().next().is_some();
+        let has_passing_backend =
+            counted.is_empty() || accepting().any(|frontend| !failing.contains(frontend));
+        let own_state = results.get(&vip.name).unwrap_or(&CheckState::Passing);
+        let is_healthy = can_serve && !matches!(own_state, CheckState::Failed(_));
         let own_check = standalone.checks.get(&vip.name).map(|check| &check.settings);
         let checks = balancers().map(|balancer| &balancer.health_check).chain(own_check);
         let active = checks.filter(|check| check.kind.is_active());
         let delays = active.map(|check| disagreement_time(check.interval, check.rise));
         let of_url = config.health_check.as_ref().map(|check| disagreement_time(check.period, 1));
         PeerVipHealth {
-            is_healthy: can_serve && results.get(&vip.name).is_none_or(Result::is_ok),
+            is_healthy,
+            is_failing: is_healthy && (!has_passing_backend || *own_state == CheckState::Failing),
             handover_delay: delays.chain(of_url).max().unwrap_or_default(),
         }
     };
@@ -138,7 +155,12 @@ async fn run_check(name: String, check: VipCheck, results_tx: watch::Sender<Chec
     let VipCheck { subject, settings } = check;
     let mut monitor = VipCheckMonitor::new(settings.rise, settings.fall);
     let mut record = |result: Result<(), Failure>| {
+        let was_failing = monitor.is_failing();
+        let publish = |state| results_tx.send_modify(|all| drop(all.insert(name.clone(), state)));
         if !monitor.record(result.is_ok()) {
+            if monitor.is_failing() != was_failing {
+                publish(if was_failing { CheckState::Passing } else { CheckState::Failing });
+            }
             return;
         }
         match &result {
@@ -153,8 +175,10 @@ async fn run_check(name: String, check: VipCheck, results_tx: watch::Sender<Chec
             }
         }
         // The status is served to anybody, so what a command has printed stays in the log.
-        let result = result.map_err(|failure| failure.reason);
-        results_tx.send_modify(|results| drop(results.insert(name.clone(), result)));
+        publish(match result {
+            Ok(()) => CheckState::Passing,
+            Err(failure) => CheckState::Failed(failure.reason),
+        });
     };
     match subject {
         CheckSubject::Server(address) => {

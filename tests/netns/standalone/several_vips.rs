@@ -96,6 +96,42 @@ loadBalancers: [{{port: 80, vip: third, backends: [{{address: 198.18.0.1, port: 
     session.echo().await
 }
 
+#[tokio::test]
+async fn peer_whose_checks_have_begun_to_fail_gets_no_vip() -> Result<()> {
+    let mut peers = Peers::with_slow_hellos(2).await?;
+    let (checked, balanced) = (ipv4(100), ipv4(101));
+    let mut servers = Vec::new();
+    // n2 notices a fault much later than n1, as when a server answers it from a cache.
+    for (node, fall) in [("n1", 2), ("n2", 100)] {
+        servers.push(serve(&peers.lan, node, 8001, node).await?);
+        let check = format!("interval: 200ms, fall: {fall}");
+        let vips = format!(
+            "vips:
+- {{name: checked, address: {checked}, preferredPeer: n1, preemptDelay: 1s, healthCheck: {{port: 8001, {check}}}}}
+- {{name: balanced, address: {balanced}, preferredPeer: n1, preemptDelay: 1s}}
+loadBalancers: [{{port: 80, vip: balanced, healthCheck: {{{check}}}, backends: [{{address: 127.0.0.1, port: 8001}}]}}]\n"
+        );
+        peers.start(node, &file(&peers, node, &vips))?;
+    }
+    for vip in [checked, balanced] {
+        is_on(&peers, vip, "n1").await?;
+    }
+    peers.logs("n2", &["backend is up"]).await?;
+    peers.logs("n2", &["health check of the VIP succeeded"]).await?;
+    let watch = Watch::start(&peers.lan, &[checked, balanced]).await?;
+
+    drop(servers);
+    peers.logs("n1", &["no backend is healthy"]).await?;
+    // n1 offers both VIPs after 0.8 s.
+    ensure!(watch.steady(Duration::from_secs(3)).await? == "n1");
+
+    let _server = serve(&peers.lan, "n2", 8001, "n2").await?;
+    for vip in [checked, balanced] {
+        is_on(&peers, vip, "n2").await?;
+    }
+    Ok(())
+}
+
 /// Gives both peers the interface `to-client` on a second segment, on which only the client has an address.
 async fn add_second_segment(peers: &Peers) -> Result<()> {
     typed(peers, "client", "ip link add br1 up type bridge").await?;

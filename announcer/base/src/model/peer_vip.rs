@@ -36,6 +36,8 @@ pub struct PreferredPeer {
 pub struct PeerVipHealth {
     /// It can.
     pub is_healthy: bool,
+    /// It still counts as healthy, but its last checks have failed.
+    pub is_failing: bool,
     /// Longest time by which the checks of two peers may disagree about the same server.
     pub handover_delay: Duration,
 }
@@ -48,6 +50,8 @@ pub type HealthByPeerVip = BTreeMap<String, PeerVipHealth>;
 pub struct PeerVipState {
     /// Health of this peer for it.
     pub health: NodeHealth,
+    /// This peer still counts as healthy for it, but its last checks have failed.
+    pub is_failing: bool,
     /// This is its preferred peer.
     pub is_preferred: bool,
     /// Time for which its preferred peer has to be healthy to get it back; `None` if it has none.

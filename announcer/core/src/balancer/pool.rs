@@ -261,6 +261,12 @@ impl BackendPool {
         self.backends.values().any(Backend::is_usable)
     }
 
+    /// Returns whether a backend that takes connections has not failed its last check.
+    #[must_use]
+    pub fn has_passing_backend(&self) -> bool {
+        self.backends.values().any(|backend| backend.is_usable() && backend.contrary_results == 0)
+    }
+
     /// Tells whether `client` may have another connection.
     ///
     /// # Errors

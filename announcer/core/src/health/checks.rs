@@ -52,6 +52,12 @@ impl VipCheckMonitor {
         Self { rise, fall, is_healthy: None, contradictions: 0 }
     }
 
+    /// Returns whether the last check has failed, although the peer still counts as healthy.
+    #[must_use]
+    pub fn is_failing(&self) -> bool {
+        self.is_healthy == Some(true) && self.contradictions > 0
+    }
+
     /// Records the result of a check. Returns whether it is the new state.
     pub fn record(&mut self, success: bool) -> bool {
         let is_known = self.is_healthy == Some(success);

@@ -75,6 +75,7 @@ fn peer_vip_state(vip: &PeerVip, state: &State, config: &Config) -> PeerVipState
         // A cloud has one route to an address, so withdrawing it helps only if another peer is healthy.
         needs_member: !is_healthy && config.routed_by_cloud && config.hellos && is_elected,
         health: if is_healthy { NodeHealth::HEALTHY } else { NodeHealth::DOWN },
+        is_failing: checked.is_some_and(|checked| checked.is_failing),
         is_preferred: vip.preferred.as_ref().is_some_and(|peer| peer.id == config.node),
         preempt_delay: vip.preferred.as_ref().map(|peer| peer.delay),
         handover_delay: checked.map(|checked| checked.handover_delay).unwrap_or_default(),

@@ -4,6 +4,7 @@
 //! healthiest for a short time. A move would end all connections and gain nothing, so a difference has to last.
 
 use crate::election::HelloElection;
+use crate::election::members::Member;
 use crate::model::hello::{BootId, Candidacy, GroupId, Hello, SenderId};
 use crate::model::vip_groups::VipGroup;
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,6 +50,12 @@ impl HelloElection {
             Some(vip) if vip.preempt_delay.is_some() => FIRST_CLAIM_DELAY,
             _ => self.options.policy.first_claim_delay,
         }
+    }
+
+    /// Returns whether this peer leaves a group with the `owner` that offers it: it may be about to notice the same fault (E51).
+    pub(super) fn declines_offer(&self, group_id: GroupId, owner: &Member) -> bool {
+        let is_failing = self.desired.peer_vips.get(&group_id).is_some_and(|vip| vip.is_failing);
+        is_failing && !owner.shutting_down
     }
 
     /// Notes which peers should have an owned group, and returns those for which that has lasted long enough (E51, E52).

@@ -158,7 +158,9 @@ impl HelloElection {
     ) -> Decision {
         let now = ranking.now;
         // E29
-        if claim.reported_state == ReportedState::HandingOver(self.our_id) {
+        if claim.reported_state == ReportedState::HandingOver(self.our_id)
+            && !self.declines_offer(ranking.group_id, owner)
+        {
             return Decision::TakeOver(
                 TakeoverReason::HandedOver(owner.sender.node.clone()).into(),
             );

@@ -73,7 +73,11 @@ fn unhealthy_peer_stays_eligible_in_a_cloud_only() {
         config.control_plane.as_mut().unwrap().peer_vips = vec![PeerVip::default()];
         let mut state = state_after(interface_events());
         state.apply(addresses_resolved("192.0.2.40"));
-        let health = PeerVipHealth { is_healthy: false, handover_delay: Duration::from_secs(2) };
+        let health = PeerVipHealth {
+            is_healthy: false,
+            is_failing: false,
+            handover_delay: Duration::from_secs(2),
+        };
         state.apply(Event::PeerVipsChecked(BTreeMap::from([(String::new(), health)])));
         let plan = plan(&state, &config);
         let group = groups(&plan).find(|group| group.role == Role::ControlPlane).unwrap();

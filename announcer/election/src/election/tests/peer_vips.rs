@@ -97,3 +97,26 @@ fn report_has_the_worst_health_of_a_peer() {
     assert_eq!(report(owner).members[0].health.control_plane, DOWN);
     assert_eq!(report(owner).health.control_plane, NodeHealth::HEALTHY);
 }
+
+#[test]
+fn peer_whose_last_check_has_failed_declines_until_one_passes() {
+    let (mut network, owner, other) = two_peers();
+    change(&mut network, owner, |vip| vip.health = DOWN);
+    change(&mut network, other, |vip| vip.is_failing = true);
+    network.run(SECOND * 5);
+    assert_eq!(network.owners(), [owner]);
+    change(&mut network, other, |vip| vip.is_failing = false);
+    network.run(MS * 1_200);
+    assert_eq!(network.owners(), [other]);
+}
+
+#[test]
+fn such_a_peer_takes_the_group_of_an_owner_that_shuts_down() {
+    let (mut network, owner, other) = two_peers();
+    change(&mut network, other, |vip| vip.is_failing = true);
+    network.is_unfenced = true;
+    network.run(SECOND);
+    network.set_desired(owner, |desired| desired.shutting_down = true);
+    network.run(MS * 20);
+    assert!(network.owners().contains(&other));
+}
