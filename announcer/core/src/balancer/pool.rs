@@ -213,6 +213,7 @@ impl BackendPool {
             }
             if backend.state == BackendState::Removed || !is_checked {
                 (backend.state, backend.why_down) = (first_state, None);
+                backend.contrary_results = 0;
             }
         }
         self.backends.retain(|address, backend| {

@@ -94,6 +94,21 @@ impl Harness {
 }
 
 #[test]
+fn failed_check_is_forgotten_when_a_reload_turns_checks_off() {
+    let mut pool = Harness::new(&[1], |_| {}).pool;
+    pool.record_check(at(1), backend(0), Err("refused".to_owned()));
+    assert!(pool.has_usable_backend());
+    assert!(!pool.has_passing_backend());
+
+    let mut config = pool.config().clone();
+    config.health_check.kind = CheckKind::None;
+    let roles = BTreeMap::from([(backend(0), BackendRole { weight: 1, tier: 0 })]);
+    pool.update(at(2), config, &roles);
+
+    assert!(pool.has_passing_backend());
+}
+
+#[test]
 fn both_algorithms_follow_weights() {
     for algorithm in [Algorithm::LeastConnections, Algorithm::RoundRobin] {
         let mut harness = Harness::new(&[1, 3, 0], |config| config.algorithm = algorithm);
