@@ -147,6 +147,8 @@ struct RememberedTimes {
     found_free_at: Option<Time>,
     /// Time since which this node is an owner that none of the live members receives.
     unheard_since: Option<Time>,
+    /// Time at which a check of a VIP of peers passed after one had failed.
+    checks_recovered_at: BTreeMap<GroupId, Time>,
 }
 
 impl HelloElection {

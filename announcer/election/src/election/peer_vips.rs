@@ -4,8 +4,10 @@
 //! healthiest for a short time. A move would end all connections and gain nothing, so a difference has to last.
 
 use crate::election::HelloElection;
+use crate::election::handover::HANDOVER_RETRY_DELAY;
 use crate::election::members::Member;
 use crate::model::hello::{BootId, Candidacy, GroupId, Hello, SenderId};
+use crate::model::peer_vip::PeerVipState;
 use crate::model::vip_groups::VipGroup;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,6 +15,9 @@ use types::state_machine::Time;
 
 /// Time after its start in which a peer leaves a group without owner to a preferred one.
 pub(super) const FIRST_CLAIM_DELAY: Duration = Duration::from_secs(1);
+/// Time after a recovery in which further failed checks count as flapping. At least one offer falls into it, so checks that fail
+/// in step with the offers cannot keep a group on an unhealthy owner.
+const FLAPPING_TIME: Duration = HANDOVER_RETRY_DELAY.saturating_mul(2);
 
 /// Processes that should have a group instead of its owner: why, and since when without interruption.
 pub(super) type Successors = BTreeMap<(SenderId, BootId, Advantage), Time>;
@@ -52,10 +57,35 @@ impl HelloElection {
         }
     }
 
+    /// Notes the groups whose checks were failing `before`, and pass again without this peer having become unhealthy.
+    pub(super) fn note_recovered_checks(
+        &mut self,
+        now: Time,
+        before: &BTreeMap<GroupId, PeerVipState>,
+    ) {
+        let recovered_at = &mut self.times.checks_recovered_at;
+        recovered_at.retain(|_, at| now.since(*at) < FLAPPING_TIME);
+        for (group_id, vip) in &self.desired.peer_vips {
+            let was_failing = before.get(group_id).is_some_and(|vip| vip.is_failing);
+            if was_failing && !vip.is_failing && vip.health.is_healthy() {
+                recovered_at.insert(*group_id, now);
+            }
+        }
+    }
+
     /// Returns whether this peer leaves a group with the `owner` that offers it: it may be about to notice the same fault (E51).
-    pub(super) fn declines_offer(&self, group_id: GroupId, owner: &Member) -> bool {
-        let is_failing = self.desired.peer_vips.get(&group_id).is_some_and(|vip| vip.is_failing);
-        is_failing && !owner.shutting_down
+    pub(super) fn declines_offer(&self, now: Time, group_id: GroupId, owner: &Member) -> bool {
+        let Some(vip) = self.desired.peer_vips.get(&group_id) else { return false };
+        if owner.shutting_down {
+            return false;
+        }
+        // The owner may have withdrawn an offer that this peer declined, and still serve.
+        if owner.is_silent(now) {
+            return true;
+        }
+        let recovered_at = self.times.checks_recovered_at.get(&group_id);
+        let is_flapping = recovered_at.is_some_and(|at| now.since(*at) < FLAPPING_TIME);
+        vip.is_failing && !is_flapping
     }
 
     /// Notes which peers should have an owned group, and returns those for which that has lasted long enough (E51, E52).

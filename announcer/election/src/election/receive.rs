@@ -37,6 +37,7 @@ impl HelloElection {
             self.hello_queue.mark_urgent();
         }
         let before = std::mem::replace(&mut self.desired, desired);
+        self.note_recovered_checks(now, &before.peer_vips);
         if !Arc::ptr_eq(&before.groups, &self.desired.groups) {
             let by_vip = GroupsByVip::new(&self.desired.groups);
             let old_index = std::mem::replace(&mut self.index.by_vip, by_vip);

@@ -159,7 +159,7 @@ impl HelloElection {
         let now = ranking.now;
         // E29
         if claim.reported_state == ReportedState::HandingOver(self.our_id)
-            && !self.declines_offer(ranking.group_id, owner)
+            && !self.declines_offer(now, ranking.group_id, owner)
         {
             return Decision::TakeOver(
                 TakeoverReason::HandedOver(owner.sender.node.clone()).into(),

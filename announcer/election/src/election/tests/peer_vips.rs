@@ -120,3 +120,55 @@ fn such_a_peer_takes_the_group_of_an_owner_that_shuts_down() {
     network.run(MS * 20);
     assert!(network.owners().contains(&other));
 }
+
+#[test]
+fn peer_whose_checks_fail_in_step_with_the_offers_gets_the_group() {
+    // An offer is repeated after 1,050 ms, so without a limit every offer could meet a failed check.
+    for phase in (0..1_050).step_by(150) {
+        let (mut network, owner, other) = two_peers();
+        change(&mut network, owner, |vip| vip.health = DOWN);
+        network.run(MS * phase);
+        for is_failing in [true, false].repeat(4) {
+            change(&mut network, other, |vip| vip.is_failing = is_failing);
+            network.run(MS * 525);
+        }
+        assert_eq!(network.owners(), [other], "first failure after {phase} ms");
+    }
+}
+
+#[test]
+fn peer_declines_again_after_its_checks_have_passed_for_some_seconds() {
+    let (mut network, owner, other) = two_peers();
+    for is_failing in [true, false] {
+        change(&mut network, other, |vip| vip.is_failing = is_failing);
+        network.run(MS * 500);
+    }
+    change(&mut network, owner, |vip| vip.health = DOWN);
+    change(&mut network, other, |vip| vip.is_failing = true);
+    network.run(SECOND * 5);
+    assert_eq!(network.owners(), [owner]);
+}
+
+#[test]
+fn declined_offer_lapses_when_the_hellos_of_the_owner_stop() {
+    let (mut network, owner, other) = two_peers();
+    change(&mut network, owner, |vip| vip.health = DOWN);
+    change(&mut network, other, |vip| vip.is_failing = true);
+    let is_offering = |network: &SimulatedNetwork| {
+        let held = network.nodes[owner].election.held(default_group_id());
+        held.is_some_and(|held| held.handover.is_some())
+    };
+    let deadline = network.now + SECOND * 5;
+    while !is_offering(&network) {
+        assert!(network.now < deadline, "the owner makes no offer");
+        network.run(MS);
+    }
+    network.run(MS * 10);
+    network.drops_owner_hellos = true;
+    network.run(MS * 300);
+
+    change(&mut network, other, |vip| vip.is_failing = false);
+    network.run(MS * 20);
+
+    assert_eq!(network.owners(), [owner]);
+}
