@@ -68,7 +68,9 @@ impl Lan {
                 ensure!(!readiness.contains("not configured yet"), "{}: {readiness}", process.node);
                 // The second process of an instance on a node adds `+2` to its name.
                 let instance = status.instance.split('+').next().unwrap_or_default().to_owned();
-                let cluster = (process.kubeconfig, process.status_port, instance);
+                // In a cluster the port tells a static pod from a DaemonSet. Raft peers belong together whatever their ports are.
+                let port = status.raft.is_none().then_some(process.status_port);
+                let cluster = (process.kubeconfig, port, instance);
                 // The status of 0.1.0 has no list of Services.
                 if serde_json::from_str::<Value>(&page)?.get("services").is_some() {
                     let names = service_names(&status);
