@@ -20,6 +20,7 @@ pub mod lifetime;
 pub mod links;
 pub mod needs;
 pub mod neighbors;
+pub mod on_link;
 pub mod options;
 pub mod peer_vip;
 pub mod port_blocks;

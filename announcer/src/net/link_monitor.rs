@@ -1,10 +1,10 @@
-//! Monitors interfaces, addresses and default routes (rtnetlink(7)). One monitor serves the whole process: it sends every
+//! Monitors interfaces, addresses, default routes and on-link routes (rtnetlink(7)). One monitor serves the whole process: it sends every
 //! change in order to the VIP manager, and publishes the resulting picture for everybody else.
 //!
 //! ```text
-//!  subscribe -> dump interfaces, addresses, default routes -> LinksListed -> follow changes
-//!      ^                                                                          |
-//!      +---- overrun, or the socket failed: send events for what was missed ------+
+//!  subscribe -> dump interfaces, addresses, routes -> LinksListed -> follow changes
+//!      ^                                                                     |
+//!      +---- overrun, or the socket failed: send events for what was missed -+
 //! ```
 //!
 //! The subscription comes before the dump, so no change is missed between them. After an overrun the socket is
@@ -12,12 +12,13 @@
 
 use crate::net::addresses::AddressMark;
 use crate::net::rtnetlink::{
-    DefaultRoute, KernelAddress, NetlinkEvent, NextHop, decode_message, group_mask,
+    DefaultRoute, KernelAddress, NetlinkEvent, NextHop, OnLinkRoute, decode_message, group_mask,
 };
 use announcer_core::model::host_network::HostNetwork;
 use announcer_core::model::host_network::NetworkEvent;
 use announcer_core::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
 use announcer_core::model::links::{InterfaceKind, KernelInterface, Links, carrier_recovery_time};
+use announcer_core::model::on_link::OnLinkRoutes;
 use announcer_core::vip::address_order::{AddressKind, ListedAddress};
 use announcer_core::wire::netlink::{
     NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR, RawMessage, RawMessages, encode_message,
@@ -44,7 +45,7 @@ use types::address::Family;
 
 /// Pause before a failed socket is reopened.
 const REOPEN_DELAY: Duration = Duration::from_secs(1);
-/// Time after which changed default routes are read once more. The kernel reports that an address is gone before it
+/// Time after which changed routes are read once more. The kernel reports that an address is gone before it
 /// removes the routes that depend on it, and says nothing of these.
 const ROUTE_REREAD_DELAY: Duration = Duration::from_secs(1);
 /// Shortest time between two pictures that differ in VIPs only, for each address in them. The next change copies
@@ -212,21 +213,21 @@ impl LinkMonitor {
         let state = dump_socket.dump_interfaces_and_addresses().await?;
         let new_events = self.kernel_state.replace(state);
         self.send_events(new_events).await?;
-        self.send_default_routes(&mut dump_socket).await?;
+        self.send_routes(&mut dump_socket).await?;
         self.send_links_and_uplink().await?;
         if !self.network.is_synced() {
             self.send_events([NetworkEvent::InterfacesSynced]).await?;
         }
-        let mut default_routes_stale = false;
+        let mut routes_stale = false;
         let mut reread_at = None;
         loop {
-            // The default routes are read again only after the burst of changes that affected them.
+            // The routes are read again only after the burst of changes that affected them.
             let queued = subscription.next().now_or_never();
             let kernel_events = match queued {
                 Some(kernel_events) => kernel_events?,
-                None if default_routes_stale => {
-                    default_routes_stale = false;
-                    self.send_default_routes(&mut dump_socket).await?;
+                None if routes_stale => {
+                    routes_stale = false;
+                    self.send_routes(&mut dump_socket).await?;
                     reread_at = Some(Instant::now() + ROUTE_REREAD_DELAY);
                     continue;
                 }
@@ -242,7 +243,7 @@ impl LinkMonitor {
                         kernel_events = subscription.next() => kernel_events?,
                         () = clock::sleep_until(reread_at) => {
                             reread_at = None;
-                            self.send_default_routes(&mut dump_socket).await?;
+                            self.send_routes(&mut dump_socket).await?;
                             continue;
                         }
                         () = self.events.closed() => return Err(MonitorExit::ReceiverDropped),
@@ -250,13 +251,14 @@ impl LinkMonitor {
                 }
             };
             for mut kernel_event in kernel_events {
-                default_routes_stale |= self.kernel_state.may_affect_default_routes(&kernel_event);
+                routes_stale |= self.kernel_state.may_affect_default_routes(&kernel_event)
+                    || self.kernel_state.may_affect_on_link_routes(&kernel_event);
                 self.kernel_state.hold_carrier(&mut kernel_event, Instant::now());
                 let new_events = self.kernel_state.apply(kernel_event);
                 self.send_events(new_events).await?;
             }
             // The name of the default interface may have been unknown when its route was read.
-            if !default_routes_stale {
+            if !routes_stale {
                 let new_events = self.kernel_state.default_interface_event();
                 self.send_events(new_events).await?;
                 let new_events = self.kernel_state.gateway_event();
@@ -265,12 +267,12 @@ impl LinkMonitor {
         }
     }
 
-    async fn send_default_routes(
-        &mut self,
-        dump_socket: &mut DumpSocket,
-    ) -> Result<(), MonitorExit> {
-        let defaults = dump_socket.dump_default_routes().await?;
+    async fn send_routes(&mut self, dump_socket: &mut DumpSocket) -> Result<(), MonitorExit> {
+        let (defaults, on_link) = dump_socket.dump_routes().await?;
         self.kernel_state.set_default_routes(defaults);
+        self.kernel_state.on_link_routes = on_link;
+        let new_events = self.kernel_state.route_events();
+        self.send_events(new_events).await?;
         let new_events = self.kernel_state.default_interface_event();
         self.send_events(new_events).await?;
         let new_events = self.kernel_state.gateway_event();
@@ -343,6 +345,9 @@ pub(crate) struct KernelState {
     copied: BTreeMap<(u32, IpAddr, u8), bool>,
     /// The default routes, the preferred one first; empty until they are read.
     default_routes: Vec<DefaultRoute>,
+    on_link_routes: BTreeSet<OnLinkRoute>,
+    reported_on_link_routes: OnLinkRoutes,
+    reported_default_families: BTreeSet<Family>,
     reported_uplink: Option<InterfaceName>,
     reported_default: Option<Option<InterfaceName>>,
     reported_gateways: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
@@ -381,6 +386,9 @@ impl KernelState {
             held_carriers: BTreeMap::new(),
             copied: BTreeMap::new(),
             default_routes: Vec::new(),
+            on_link_routes: BTreeSet::new(),
+            reported_on_link_routes: OnLinkRoutes::new(),
+            reported_default_families: BTreeSet::new(),
             reported_uplink: None,
             reported_default: None,
             reported_gateways: BTreeMap::new(),
@@ -423,6 +431,8 @@ impl KernelState {
             }
             NetlinkEvent::DefaultRouteAdded(_)
             | NetlinkEvent::DefaultRouteRemoved
+            | NetlinkEvent::OnLinkRouteAdded(_)
+            | NetlinkEvent::OnLinkRouteRemoved(_)
             | NetlinkEvent::Other => Vec::new(),
         }
     }
@@ -556,8 +566,64 @@ impl KernelState {
             }
             NetlinkEvent::AddressUpdated(_)
             | NetlinkEvent::BridgePortUpdated(..)
+            | NetlinkEvent::OnLinkRouteAdded(_)
+            | NetlinkEvent::OnLinkRouteRemoved(_)
             | NetlinkEvent::Other => false,
         }
+    }
+
+    /// Returns the same for the on-link routes. Another route to the same prefix may outlast one
+    /// that is removed, so they are read again, too.
+    fn may_affect_on_link_routes(&self, kernel_event: &NetlinkEvent) -> bool {
+        let has_route = |index: u32| self.on_link_routes.iter().any(|route| route.index == index);
+        match kernel_event {
+            // Network managers replace the route at each router advertisement.
+            NetlinkEvent::OnLinkRouteAdded(route) => {
+                self.ethernet_name(route.index).is_some() && !self.on_link_routes.contains(route)
+            }
+            NetlinkEvent::OnLinkRouteRemoved(route) => {
+                self.ethernet_name(route.index).is_some() && self.on_link_routes.contains(route)
+            }
+            NetlinkEvent::InterfaceUpdated(link) => {
+                let index = link.interface.index;
+                has_route(index) && self.tables.links.get(&index) != Some(link)
+            }
+            NetlinkEvent::InterfaceRemoved(index) => has_route(*index),
+            NetlinkEvent::AddressRemoved(address) => {
+                has_route(address.index) && owner(address, self.mark) != AddressOwner::ThisProgram
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns events for the on-link routes and for the families with a default route, as far as
+    /// they differ from those reported last.
+    fn route_events(&mut self) -> Vec<NetworkEvent> {
+        let mut events = Vec::new();
+        let mut routes = OnLinkRoutes::new();
+        for route in &self.on_link_routes {
+            if let Some(name) = self.ethernet_name(route.index) {
+                routes.insert((name.clone(), route.prefix));
+            }
+        }
+        if routes != self.reported_on_link_routes {
+            self.reported_on_link_routes.clone_from(&routes);
+            events.push(NetworkEvent::OnLinkRoutesChanged(routes));
+        }
+        let families: BTreeSet<Family> =
+            self.default_routes.iter().map(|route| route.family).collect();
+        if families != self.reported_default_families {
+            self.reported_default_families.clone_from(&families);
+            events.push(NetworkEvent::DefaultRoutesChanged(families));
+        }
+        events
+    }
+
+    /// Returns the name of an Ethernet interface. On a tunnel, routes to remote networks have no
+    /// gateway either.
+    fn ethernet_name(&self, index: u32) -> Option<&InterfaceName> {
+        let interface = &self.tables.links.get(&index)?.interface;
+        interface.mac.map(|_| &interface.name)
     }
 
     fn handle_interface_updated(&mut self, link: KernelInterface) -> Vec<NetworkEvent> {
@@ -804,21 +870,28 @@ impl DumpSocket {
         Ok(tables)
     }
 
-    /// Lists the default routes.
-    async fn dump_default_routes(&mut self) -> Result<Vec<DefaultRoute>, LinkMonitorError> {
-        let mut defaults = Vec::new();
+    /// Lists the default routes and the on-link routes.
+    async fn dump_routes(
+        &mut self,
+    ) -> Result<(Vec<DefaultRoute>, BTreeSet<OnLinkRoute>), LinkMonitorError> {
+        let (mut defaults, mut on_link) = (Vec::new(), BTreeSet::new());
         for (family, number) in [(Family::V4, libc::AF_INET), (Family::V6, libc::AF_INET6)] {
             // rtmsg for all routes of one family; the table is checked in the responses.
             let number = u8::try_from(number).unwrap_or_default();
             let header = [number, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
-            let kernel_events = self.dump(libc::RTM_GETROUTE, "routes", &header).await?;
-            let routes = kernel_events.into_iter().filter_map(|kernel_event| match kernel_event {
-                NetlinkEvent::DefaultRouteAdded(route) if route.family == family => Some(route),
-                _ => None,
-            });
-            defaults.extend(routes);
+            for kernel_event in self.dump(libc::RTM_GETROUTE, "routes", &header).await? {
+                match kernel_event {
+                    NetlinkEvent::DefaultRouteAdded(route) if route.family == family => {
+                        defaults.push(route);
+                    }
+                    NetlinkEvent::OnLinkRouteAdded(route) => {
+                        on_link.insert(route);
+                    }
+                    _ => {}
+                }
+            }
         }
-        Ok(defaults)
+        Ok((defaults, on_link))
     }
 
     async fn dump(

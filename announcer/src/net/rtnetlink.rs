@@ -1,4 +1,4 @@
-//! Decodes the kernel's messages about interfaces, addresses and default routes (rtnetlink(7)): only the fields that
+//! Decodes the kernel's messages about interfaces, addresses and routes (rtnetlink(7)): only the fields that
 //! are needed, and safe for any input.
 //!
 //! Every message is a fixed header followed by attributes ([`announcer_core::wire::netlink`]), in native byte order:
@@ -21,6 +21,7 @@ use crate::net::addresses::is_peer_of_copy;
 use announcer_core::model::interface::{Interface, InterfaceName};
 use announcer_core::model::links::{InterfaceKind, KernelInterface, PortState};
 use announcer_core::wire::netlink::{AttributeIter, RawMessage};
+use ipnet::IpNet;
 use std::net::IpAddr;
 use types::address::{Family, MacAddress};
 
@@ -29,6 +30,13 @@ const IFA_RT_PRIORITY: u16 = 9;
 const IFA_PROTO: u16 = 11;
 /// Flag of a next hop that the kernel does not use (linux/rtnetlink.h).
 const RTNH_F_DEAD: u8 = 1;
+/// Attribute with a gateway of the other family (linux/rtnetlink.h).
+const RTA_VIA: u16 = 18;
+/// Offset of `rta_expires` in `struct rta_cacheinfo`.
+const EXPIRES_OFFSET: usize = 8;
+
+/// Protocol number of our routes to the subnets of VIPs. The routing table mode has it for no instance.
+pub(crate) const SUBNET_ROUTE_PROTOCOL: u8 = 250;
 
 /// A decoded message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,6 +55,10 @@ pub(crate) enum NetlinkEvent {
     DefaultRouteAdded(DefaultRoute),
     /// A default route of the main table was removed.
     DefaultRouteRemoved,
+    /// A route of the main table to a prefix on a link was added.
+    OnLinkRouteAdded(OnLinkRoute),
+    /// Such a route was removed, or has expired.
+    OnLinkRouteRemoved(OnLinkRoute),
     /// Any other message.
     Other,
 }
@@ -113,6 +125,14 @@ impl DefaultRoute {
     }
 }
 
+/// A unicast route of the main table without a gateway.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct OnLinkRoute {
+    /// Index of its interface.
+    pub(crate) index: u32,
+    pub(crate) prefix: IpNet,
+}
+
 /// A next hop of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct NextHop {
@@ -135,7 +155,7 @@ pub(crate) fn decode_message(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
         libc::RTM_NEWLINK | libc::RTM_DELLINK => decode_interface(message),
         libc::RTM_NEWADDR => decode_address(message.body).map(NetlinkEvent::AddressUpdated),
         libc::RTM_DELADDR => decode_address(message.body).map(NetlinkEvent::AddressRemoved),
-        libc::RTM_NEWROUTE | libc::RTM_DELROUTE => decode_default_route(message),
+        libc::RTM_NEWROUTE | libc::RTM_DELROUTE => decode_route(message),
         _ => Some(NetlinkEvent::Other),
     }
 }
@@ -237,16 +257,26 @@ fn decode_address(payload: &[u8]) -> Option<KernelAddress> {
     })
 }
 
-fn decode_default_route(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
+fn decode_route(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
     let (header, attributes) = message.body.split_first_chunk::<12>()?;
-    let [family, destination_length, _, _, table, _, _, kind, f0, f1, f2, f3] = *header;
+    let [family, destination_length, _, _, table, protocol, _, kind, f0, f1, f2, f3] = *header;
     let family = match i32::from(family) {
         libc::AF_INET => Family::V4,
         libc::AF_INET6 => Family::V6,
         _ => return Some(NetlinkEvent::Other),
     };
-    if (destination_length, table, kind) != (0, libc::RT_TABLE_MAIN, libc::RTN_UNICAST) {
+    if (table, kind) != (libc::RT_TABLE_MAIN, libc::RTN_UNICAST) {
         return Some(NetlinkEvent::Other);
+    }
+    if destination_length != 0 {
+        // The kernel's own IPv4 routes only repeat the addresses. Its IPv6 routes also come from
+        // router advertisements.
+        let repeats_address = family == Family::V4 && protocol == libc::RTPROT_KERNEL;
+        // Our routes to the subnets of VIPs follow from a setting, and say nothing about the link.
+        if repeats_address || protocol == SUBNET_ROUTE_PROTOCOL {
+            return Some(NetlinkEvent::Other);
+        }
+        return Some(decode_on_link_route(message.message_type, destination_length, attributes));
     }
     if message.message_type == libc::RTM_DELROUTE {
         return Some(NetlinkEvent::DefaultRouteRemoved);
@@ -265,6 +295,39 @@ fn decode_default_route(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
         }
     }
     Some(NetlinkEvent::DefaultRouteAdded(route))
+}
+
+/// Decodes a route to a prefix of `length` bits, unless it has a gateway or leads to a single host.
+fn decode_on_link_route(message_type: u16, length: u8, attributes: &[u8]) -> NetlinkEvent {
+    let (mut prefix, mut index) = (None, None);
+    let mut is_gone = message_type == libc::RTM_DELROUTE;
+    for (kind, value) in AttributeIter::new(attributes).flatten() {
+        match kind {
+            libc::RTA_DST => prefix = decode_ip(value).and_then(|ip| IpNet::new(ip, length).ok()),
+            libc::RTA_OIF => index = u32_at_start(value),
+            libc::RTA_GATEWAY | RTA_VIA => return NetlinkEvent::Other,
+            // The kernel lists an expired route until its next garbage collection.
+            libc::RTA_CACHEINFO => {
+                let expires = value.get(EXPIRES_OFFSET..).and_then(u32_at_start);
+                is_gone |= expires.is_some_and(|ticks| ticks.cast_signed() < 0);
+            }
+            _ => {}
+        }
+    }
+    let (Some(prefix), Some(index)) = (prefix, index) else { return NetlinkEvent::Other };
+    let is_link_scoped = match prefix.addr() {
+        IpAddr::V4(ip) => ip.is_link_local() || ip.is_multicast(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local() || ip.is_multicast(),
+    };
+    if is_link_scoped || length == prefix.max_prefix_len() {
+        return NetlinkEvent::Other;
+    }
+    let route = OnLinkRoute { index, prefix };
+    if is_gone {
+        NetlinkEvent::OnLinkRouteRemoved(route)
+    } else {
+        NetlinkEvent::OnLinkRouteAdded(route)
+    }
 }
 
 /// Decodes a list of `rtnexthop`, each with its attributes; `None` if a length is wrong.

@@ -3,6 +3,7 @@
 use crate::context::Context;
 use crate::daemon::Daemon;
 use crate::net::addresses::AddressMark;
+use crate::net::rtnetlink::SUBNET_ROUTE_PROTOCOL;
 use crate::routing_table::{WantedRoutes, sync_routes};
 use announcer_core::model::config::{RouteType, RoutingTable};
 use shared::tasks::send_if_changed;
@@ -11,9 +12,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// The main table, and a protocol number that the routing table mode has for no instance.
-const TABLE: RoutingTable =
-    RoutingTable { id: 254, protocol: 250, route_type: RouteType::UNICAST, clean_up: true };
+/// The main table.
+const TABLE: RoutingTable = RoutingTable {
+    id: 254,
+    protocol: SUBNET_ROUTE_PROTOCOL,
+    route_type: RouteType::UNICAST,
+    clean_up: true,
+};
 
 /// Lifetime of IPv6 routes; that of VIPs. IPv4 has none: its routes go with their source address.
 const LIFETIME: Duration = Duration::from_secs(60);

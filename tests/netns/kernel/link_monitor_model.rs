@@ -5,6 +5,7 @@ use announcer::net::link_monitor::{LinkMonitorMetrics, run_link_monitor};
 use announcer_core::model::host_network::{HostNetwork, NetworkEvent};
 use announcer_core::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
 use announcer_core::model::links::Links;
+use announcer_core::model::on_link::OnLinkRoutes;
 use prometheus_client::registry::Registry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -12,6 +13,7 @@ use std::sync::Arc;
 use tests::netns::{Inside, Namespace, WAIT_TIMEOUT};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
+use types::address::Family;
 
 /// A running monitor and what it has told.
 pub(crate) struct View {
@@ -26,6 +28,8 @@ pub(crate) struct View {
     pub(crate) addresses: BTreeSet<HostAddress>,
     pub(crate) default: Option<InterfaceName>,
     gateways: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
+    pub(crate) on_link_routes: OnLinkRoutes,
+    pub(crate) default_families: BTreeSet<Family>,
     /// Every link that was ever told as gone.
     pub(crate) gone: BTreeSet<InterfaceName>,
     told_default: bool,
@@ -51,6 +55,8 @@ impl View {
             addresses: BTreeSet::new(),
             default: None,
             gateways: BTreeMap::new(),
+            on_link_routes: OnLinkRoutes::new(),
+            default_families: BTreeSet::new(),
             gone: BTreeSet::new(),
             told_default: false,
             listed: false,
@@ -123,6 +129,14 @@ impl View {
             NetworkEvent::GatewaysChanged(gateways) => {
                 assert_ne!(self.gateways, gateways, "told twice");
                 self.gateways = gateways;
+            }
+            NetworkEvent::OnLinkRoutesChanged(routes) => {
+                assert_ne!(self.on_link_routes, routes, "told twice");
+                self.on_link_routes = routes;
+            }
+            NetworkEvent::DefaultRoutesChanged(families) => {
+                assert_ne!(self.default_families, families, "told twice");
+                self.default_families = families;
             }
             NetworkEvent::LinksChanged(links) => self.stacked = links,
             NetworkEvent::UplinkChanged(name) => {

@@ -9,6 +9,9 @@ use crate::model::interface::{
     AddressOwner, HostAddress, Interface, InterfaceName, PLACEHOLDER_ADDRESS,
 };
 use crate::model::links::{Links, is_host_link};
+use crate::model::on_link::{
+    LinkPrefixes, OnLinkRoutes, PrefixState, longest_match, prefixes_by_interface,
+};
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -48,6 +51,10 @@ pub enum NetworkEvent {
     LinksChanged(Links),
     /// Complete set of gateways of default routes, by interface.
     GatewaysChanged(GatewaysByInterface),
+    /// Complete set of prefixes that are reached without a gateway.
+    OnLinkRoutesChanged(OnLinkRoutes),
+    /// Complete set of families that have a default route, with or without a gateway.
+    DefaultRoutesChanged(BTreeSet<Family>),
     /// The initial list of interfaces, addresses and default routes is complete.
     InterfacesSynced,
     /// The result of any number of these changes, for a reader that may lag behind.
@@ -67,12 +74,33 @@ pub struct HostNetwork {
     uplink: Option<InterfaceName>,
     links: Links,
     gateways: GatewaysByInterface,
+    on_link_routes: OnLinkRoutes,
+    /// What the addresses and those routes add up to. It is asked for each VIP.
+    prefixes: BTreeMap<InterfaceName, LinkPrefixes>,
+    families_with_default_route: BTreeSet<Family>,
     synced: bool,
 }
 
 impl HostNetwork {
     /// Applies an event.
     pub fn apply(&mut self, event: NetworkEvent) {
+        let may_change_prefixes = match &event {
+            // VIPs and the link-local addresses of pods come by the thousand.
+            NetworkEvent::AddressUpdated(address) | NetworkEvent::AddressRemoved(address) => {
+                !address.may_be_vip() && !address.is_link_local()
+            }
+            NetworkEvent::InterfaceRemoved(name) => self.prefixes.contains_key(name),
+            NetworkEvent::OnLinkRoutesChanged(_) => true,
+            _ => false,
+        };
+        self.store(event);
+        if may_change_prefixes {
+            let addresses = self.other_addresses.iter().chain(self.missing_addresses());
+            self.prefixes = prefixes_by_interface(addresses, &self.on_link_routes);
+        }
+    }
+
+    fn store(&mut self, event: NetworkEvent) {
         match event {
             NetworkEvent::InterfaceUpdated(interface) => {
                 self.interfaces.insert(interface.name.clone(), interface);
@@ -82,6 +110,7 @@ impl HostNetwork {
                 self.addresses.retain(|address| address.interface != name);
                 self.removed_addresses.retain(|address| address.interface != name);
                 self.other_addresses.retain(|address| address.interface != name);
+                self.on_link_routes.retain(|(interface, _)| *interface != name);
             }
             NetworkEvent::AddressUpdated(address)
                 if address.ip == PLACEHOLDER_ADDRESS && address.is_host_prefix() => {}
@@ -106,6 +135,10 @@ impl HostNetwork {
             NetworkEvent::UplinkChanged(name) => self.uplink = Some(name),
             NetworkEvent::LinksChanged(links) => self.links = links,
             NetworkEvent::GatewaysChanged(gateways) => self.replace_gateways(gateways),
+            NetworkEvent::OnLinkRoutesChanged(routes) => self.on_link_routes = routes,
+            NetworkEvent::DefaultRoutesChanged(families) => {
+                self.families_with_default_route = families;
+            }
             NetworkEvent::InterfacesSynced => self.synced = true,
             NetworkEvent::Replaced(network) => self.clone_from(&network),
         }
@@ -155,6 +188,7 @@ impl HostNetwork {
             && self.uplink == new.uplink
             && self.removed_addresses == new.removed_addresses
             && self.gateways == new.gateways
+            && self.prefixes == new.prefixes
             && self.synced == new.synced;
         // Only the addresses of other programs count: kube-vip itself may add and remove thousands.
         let foreign = changed.iter().filter(|address| address.owner == AddressOwner::OtherProgram);
@@ -209,6 +243,25 @@ impl HostNetwork {
         let addresses = self.other_addresses.iter().filter(|address| !address.is_host_prefix());
         let on_interface = addresses.filter(move |address| address.interface == *interface);
         on_interface.filter_map(|address| IpNet::new(address.ip, address.prefix_len).ok())
+    }
+
+    /// Returns the prefixes of all links, by addresses and routes, without the link-local ones.
+    #[must_use]
+    pub const fn prefixes(&self) -> &BTreeMap<InterfaceName, LinkPrefixes> {
+        &self.prefixes
+    }
+
+    /// Returns those of `interface`.
+    #[must_use]
+    pub fn link_prefixes(&self, interface: &InterfaceName) -> LinkPrefixes {
+        self.prefixes.get(interface).cloned().unwrap_or_default()
+    }
+
+    /// Returns the state of the prefix of `interface` that contains `ip`; `None` if none does.
+    #[must_use]
+    pub fn on_link(&self, interface: &InterfaceName, ip: IpAddr) -> Option<PrefixState> {
+        let (_, state) = longest_match(self.prefixes.get(interface)?, ip)?;
+        Some(state)
     }
 
     /// Returns the interface `name`.
@@ -349,6 +402,12 @@ impl HostNetwork {
     #[must_use]
     pub fn has_gateway(&self, family: Family) -> bool {
         self.gateways.values().flatten().any(|gateway| Family::of(*gateway) == family)
+    }
+
+    /// Returns whether the main table has a default route of `family` at present.
+    #[must_use]
+    pub fn has_default_route(&self, family: Family) -> bool {
+        self.families_with_default_route.contains(&family)
     }
 
     /// Returns whether everything was listed once.

@@ -186,6 +186,60 @@ fn only_default_routes_of_main_table_are_decoded() {
     );
 }
 
+/// Decodes a route of the main table to `prefix` on the interface 7.
+fn decode_route_to(prefix: &str, protocol: u8, further: Option<Vec<u8>>) -> NetlinkEvent {
+    let prefix: IpNet = prefix.parse().unwrap();
+    let (family, octets) = match prefix.addr() {
+        IpAddr::V4(ip) => (libc::AF_INET as u8, ip.octets().to_vec()),
+        IpAddr::V6(ip) => (libc::AF_INET6 as u8, ip.octets().to_vec()),
+    };
+    let mut header = vec![family, prefix.prefix_len(), 0, 0];
+    header.extend([libc::RT_TABLE_MAIN, protocol, 0, libc::RTN_UNICAST, 0, 0, 0, 0]);
+    let mut attributes =
+        vec![attribute(libc::RTA_DST, &octets), attribute(libc::RTA_OIF, &7_u32.to_ne_bytes())];
+    attributes.extend(further);
+    decode_only(&message(libc::RTM_NEWROUTE, &header, &attributes)).unwrap()
+}
+
+#[test]
+fn route_without_gateway_is_on_link_until_it_expires() {
+    let route = |prefix: &str| OnLinkRoute { index: 7, prefix: prefix.parse().unwrap() };
+    let expires_in = |ticks: i32| {
+        let info = [&[0; EXPIRES_OFFSET][..], &ticks.to_ne_bytes(), &[0; 20]].concat();
+        Some(attribute(libc::RTA_CACHEINFO, &info))
+    };
+    let (v4, v6) = ("192.0.2.0/24", "2001:db8::/64");
+    assert_eq!(
+        decode_route_to(v4, libc::RTPROT_STATIC, None),
+        NetlinkEvent::OnLinkRouteAdded(route(v4))
+    );
+    assert_eq!(
+        decode_route_to(v6, libc::RTPROT_KERNEL, expires_in(100)),
+        NetlinkEvent::OnLinkRouteAdded(route(v6))
+    );
+    assert_eq!(
+        decode_route_to(v6, libc::RTPROT_KERNEL, expires_in(-1)),
+        NetlinkEvent::OnLinkRouteRemoved(route(v6))
+    );
+}
+
+#[test]
+fn routes_that_name_no_prefix_of_the_link_are_ignored() {
+    let gateway = attribute(libc::RTA_GATEWAY, &[198, 51, 100, 1]);
+    for (prefix, protocol, further) in [
+        ("192.0.2.0/24", libc::RTPROT_STATIC, Some(gateway)),
+        ("192.0.2.0/24", libc::RTPROT_STATIC, Some(attribute(RTA_VIA, &[0; 18]))),
+        ("192.0.2.0/24", libc::RTPROT_KERNEL, None),
+        ("192.0.2.0/24", SUBNET_ROUTE_PROTOCOL, None),
+        ("192.0.2.7/32", libc::RTPROT_STATIC, None),
+        ("169.254.0.0/16", libc::RTPROT_STATIC, None),
+        ("224.0.0.0/4", libc::RTPROT_STATIC, None),
+        ("fe80::/64", libc::RTPROT_KERNEL, None),
+    ] {
+        assert_eq!(decode_route_to(prefix, protocol, further), NetlinkEvent::Other, "{prefix}");
+    }
+}
+
 #[test]
 fn bond_monitor_is_decoded() {
     let options = [

@@ -108,6 +108,8 @@ pub(crate) fn subject(event: &Event) -> Subject {
             NetworkEvent::DefaultInterfaceChanged(_)
             | NetworkEvent::UplinkChanged(_)
             | NetworkEvent::LinksChanged(_)
+            | NetworkEvent::OnLinkRoutesChanged(_)
+            | NetworkEvent::DefaultRoutesChanged(_)
             | NetworkEvent::GatewaysChanged(_) => Subject::DefaultInterface,
             NetworkEvent::InterfacesSynced | NetworkEvent::Replaced(_) => once(),
         },
