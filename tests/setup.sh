@@ -17,7 +17,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/setup/kernel.sh
 . tests/setup/lacking.sh
 
-KEYS=(root tools servers network-managers ssh kubernetes old-kubernetes cluster helm prometheus release vm packaging debian-roots lint-tools)
+KEYS=(root tools servers radvd network-managers ssh kubernetes old-kubernetes cluster helm prometheus release vm packaging debian-roots lint-tools)
 
 check() {
   local compilers all packages
@@ -64,7 +64,7 @@ fetch_extended() {
   fetch
   for name in helm prometheus promtool; do attempt "$name" tools/program.sh "$name"; done
   if tests/released.sh --available last; then attempt 'the last release' tests/released.sh last; fi
-  for name in network-managers packaging lint; do attempt "the packages for $name" unpack_set "$name"; done
+  for name in radvd network-managers packaging lint; do attempt "the packages for $name" unpack_set "$name"; done
   for name in 11 13; do attempt "a root of Debian $name" tests/packaging/debian-root.sh "$name"; done
   for name in mdbook actionlint cargo-deny; do attempt "$name" tools/program.sh "$name"; done
 }

@@ -13,6 +13,7 @@ lacking() {
       lacking_set tools fetch
       ;;
     servers) PATH=$PATH:/usr/lib/frr:/usr/libexec/frr:/usr/lib/systemd lacking_set servers fetch ;;
+    radvd) lacking_set radvd 'fetch extended' ;;
     network-managers) lacking_set network-managers 'fetch extended' ;;
     ssh) lacking_set ssh 'fetch variants' ;;
     kubernetes) has_kubernetes || echo "etcd, kube-apiserver and kubectl; $(kubernetes_remedy fetch)" ;;

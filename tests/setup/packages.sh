@@ -47,6 +47,8 @@ declare -A PACKAGE_SETS=(
     redis-tools
     systemd systemd-analyze systemd-networkd
     ufw ufw'
+  [radvd]='
+    radvd radvd'
   # The name of a package of PostgreSQL has its version, so these are patterns of apt.
   [applications]='
     mosquitto mosquitto

@@ -59,10 +59,22 @@ impl DhcpServer {
     /// # Errors
     /// It does not start.
     pub async fn dnsmasq(lan: &Lan, pool: RangeInclusive<u8>, options: &str) -> Result<Self> {
-        let (mut server, (first, last)) = (Self::prepare(lan).await?, pool.into_inner());
+        let (first, last) = pool.into_inner();
+        let options = format!(
+            "--dhcp-range=198.18.0.{first},198.18.0.{last},1h --dhcp-range=fd98:18::d:{first},fd98:18::d:{last},64,1h {options}"
+        );
+        Self::dnsmasq_with_ranges(lan, &options).await
+    }
+
+    /// dnsmasq with only the ranges that `options` name by `--dhcp-range`.
+    ///
+    /// # Errors
+    /// It does not start.
+    pub async fn dnsmasq_with_ranges(lan: &Lan, options: &str) -> Result<Self> {
+        let mut server = Self::prepare(lan).await?;
         let line = format!(
             "dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts --interface=eth0 --dhcp-leasefile=leases --domain={DOMAIN} \
-             --local=/#/ --dhcp-range=198.18.0.{first},198.18.0.{last},1h --dhcp-range=fd98:18::d:{first},fd98:18::d:{last},64,1h {options}"
+             --local=/#/ {options}"
         );
         server.start(lan, &line, "cleared cache").await?;
         Ok(server)

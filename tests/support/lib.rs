@@ -31,6 +31,7 @@ pub mod footprint;
 pub mod help;
 pub mod home_router;
 pub mod invariants;
+pub mod ipv6_router;
 pub mod keepalived;
 pub mod kernels;
 pub mod kubelet;
