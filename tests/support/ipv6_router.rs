@@ -103,8 +103,8 @@ impl Ipv6Router {
     /// # Errors
     /// There is no such host.
     pub async fn forget(&self, host: &str, network: &str) -> Result<()> {
-        let listed = self.ip(host, &format!("-oneline address show dev eth0 to {network}/64"));
-        let listed = listed.await?;
+        let question = format!("-oneline address show dev eth0 to {network}/64");
+        let listed = self.ip(host, &question).await?;
         // Privacy addresses go with the address that they were made from.
         let lines = listed.lines().filter(|line| !line.contains(" temporary "));
         let addresses = lines.flat_map(str::split_whitespace).filter(|word| word.ends_with("/64"));
