@@ -84,6 +84,8 @@ impl LinkName {
             | Reason::NameNotResolved => Self::Address,
             Reason::NodeUnknown | Reason::InterfaceIgnored | Reason::NoNodes => Self::Candidates,
             Reason::OutsideSubnets
+            | Reason::PrefixDeprecated
+            | Reason::NoDefaultRoute
             | Reason::NoBGPPeer
             | Reason::RouteIgnored
             | Reason::NoCommonNode
@@ -511,6 +513,8 @@ fn add_findings_of_doctor(service: &ServiceFacts, chain: &mut Chain) {
         let level = if finding.level == "fails" { Level::Fails } else { Level::Warning };
         let (name, reason) = match finding.check.as_str() {
             "subnet" => (LinkName::Routes, Reason::OutsideSubnets),
+            "prefix" => (LinkName::Routes, Reason::PrefixDeprecated),
+            "defaultRoute" => (LinkName::Routes, Reason::NoDefaultRoute),
             "conflict" => (LinkName::Address, Reason::AddressConflict),
             _ => (LinkName::Routes, Reason::NotAnnounced),
         };

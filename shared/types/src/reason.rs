@@ -52,6 +52,7 @@ pub enum Reason {
     NotAnnounced,
     AddressConflict,
     OutsideSubnets,
+    PrefixDeprecated,
     UnknownAnnotation,
     AddressShared,
     DSRUnavailable,
@@ -93,6 +94,7 @@ pub enum Reason {
     OwnerLost,
     NotInStatus,
     NoHellos,
+    NoDefaultRoute,
     ConnectionRefused,
 
     // Normal Events of a Service.

@@ -5,7 +5,7 @@ use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::links::lower_links;
 use std::fmt::Write;
 use tests::netns::{Segment, WAIT_TIMEOUT};
-use types::address::MacAddress;
+use types::address::{Family, MacAddress};
 
 fn name(name: &str) -> InterfaceName {
     InterfaceName(name.to_owned())
@@ -120,6 +120,35 @@ async fn default_route_changes_are_reported() {
     view.until("it is replaced", |view| view.default == Some(name("eth1"))).await;
     node.ip("route delete default");
     view.until("it vanishes", |view| view.default.is_none()).await;
+}
+
+#[tokio::test]
+async fn on_link_routes_are_reported_until_the_last_one_to_a_prefix_is_gone() {
+    let segment = Segment::make();
+    let node = &segment.node;
+    let mut view = View::of(node, 64).await;
+    let prefixes = |view: &View| -> Vec<String> {
+        view.on_link_routes.iter().map(|(link, prefix)| format!("{link} {prefix}")).collect()
+    };
+    let before = prefixes(&view);
+    let added = |view: &View| -> Vec<String> {
+        prefixes(view).into_iter().filter(|prefix| !before.contains(prefix)).collect()
+    };
+    node.ip_batch(
+        "route add 2001:db8:a::/64 dev eth0 metric 100\nroute add 2001:db8:a::/64 dev eth0 metric 200\n\
+         route add 2001:db8:b::/64 via fe80::1 dev eth0\nroute add 203.0.113.0/24 dev lo\n\
+         route del 2001:db8:a::/64 dev eth0 metric 100\nroute add ::/0 dev eth0\nroute add 198.51.100.0/24 dev eth0",
+    );
+    let both = ["eth0 198.51.100.0/24", "eth0 2001:db8:a::/64"];
+    view.until("both prefixes are told", |view| added(view) == both).await;
+    view.until("the default route is told", |view| view.default_families.contains(&Family::V6))
+        .await;
+    // The kernel removes the IPv4 route without a message.
+    node.ip("link set eth0 down");
+    view.until("all are gone", |view| {
+        view.on_link_routes.is_empty() && view.default_families.is_empty()
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -194,7 +194,7 @@ fn wrong_interface(
     state: &State,
 ) -> Option<NodeError> {
     let other = resolver.interface_of_subnet(vip).filter(|other| other.name != *interface)?;
-    let is_on_link = state.network.subnets(interface).any(|subnet| subnet.contains(&vip.ip()));
+    let is_on_link = state.network.on_link(interface, vip.ip()).is_some();
     (!is_on_link).then(|| NodeError::VipOfOtherInterface {
         vip,
         announced_on: interface.0.clone(),

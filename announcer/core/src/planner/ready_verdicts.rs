@@ -9,7 +9,7 @@ use crate::planner::ownerless::has_stopped;
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::service_status::is_fully_announced;
 use crate::planner::service_warnings::{
-    ignored_request_warnings, missing_right_warning, not_announced_warning, outside_subnets_warning,
+    ignored_request_warnings, missing_right_warning, not_announced_warning, subnet_warning,
 };
 use crate::planner::state::PlannerState;
 use crate::planner::{StatusUpdate, disputed};
@@ -133,7 +133,7 @@ impl Evidence<'_> {
         let warning = undone_warning(eligible.service, state)
             .or_else(|| disputed::warning(eligible, state))
             .or_else(|| missing_right_warning(eligible.service, state))
-            .or_else(|| outside_subnets_warning(eligible, self.all))
+            .or_else(|| subnet_warning(eligible, self.all))
             .or_else(|| ignored_request_warnings(eligible).into_iter().next());
         // Warnings that only this node knows may pass in a moment, and must not delay `True`.
         if warning.is_none()

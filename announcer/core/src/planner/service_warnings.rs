@@ -3,8 +3,9 @@
 
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
-use crate::model::interface::{HostAddress, InterfaceName};
+use crate::model::interface::InterfaceName;
 use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
+use crate::model::on_link::{AddressLocation, locate};
 use crate::model::problems::{
     ENDPOINTS_FORBIDDEN, NotAnnouncedReason, ServiceWarning, Warnings, add_warning,
 };
@@ -16,7 +17,6 @@ use crate::planner::service_eligibility::{ClassifiedServices, eligible_nodes};
 use crate::planner::state::PlannerState;
 use crate::planner::unannounced::ProbeRule;
 use crate::planner::{disputed, ownerless};
-use std::collections::BTreeSet;
 use types::address::{Family, Vip};
 use types::annotations::{LOADBALANCER_IPS, SERVICE_INTERFACE};
 use types::kubernetes::Service;
@@ -123,7 +123,7 @@ pub(super) fn warnings(
                 .filter(|_| is_responsible)
                 .map(ServiceWarning::NotAnnounced),
             is_responsible.then(|| features.missing_route(eligible, state, config)).flatten(),
-            is_owner.then(|| outside_subnets_warning(eligible, planner_state)).flatten(),
+            is_owner.then(|| subnet_warning(eligible, planner_state)).flatten(),
             (unknown_node && needs_node).then(|| ServiceWarning::NodeUnknown(config.node.clone())),
         ];
         add(
@@ -211,9 +211,10 @@ fn misspelt_annotation_warning(service: &Service) -> Option<ServiceWarning> {
     Some(ServiceWarning::OfFeature { reason: Reason::UnknownAnnotation, message })
 }
 
-/// Returns the addresses of this node, also those that a network manager has removed for a moment.
-fn own_addresses(state: &State) -> impl Iterator<Item = &HostAddress> {
-    state.network.other_addresses().iter().chain(state.network.missing_addresses())
+/// Returns whether clients reach a Service only if its addresses are on the link.
+fn needs_prefix_of_link(eligible: &EligibleService<'_>) -> bool {
+    let announcement = eligible.announcement();
+    announcement.prefers_own_subnet() && !announcement.has_routes()
 }
 
 /// Returns the layer 2 addresses that clients do not look for on the segment of `interface`.
@@ -222,49 +223,70 @@ pub(super) fn vips_outside_subnets(
     interface: &InterfaceName,
     all: &PlannerState,
 ) -> Vec<Vip> {
-    let (announcement, state) = (eligible.announcement(), &all.common);
+    let state = &all.common;
+    let network = &state.network;
     // A node without any address knows nothing about the network.
-    if !announcement.prefers_own_subnet()
-        || announcement.has_routes()
-        || own_addresses(state).next().is_none()
-    {
+    let knows_nothing = network.other_addresses().is_empty() && network.prefixes().is_empty();
+    if !needs_prefix_of_link(eligible) || knows_nothing {
         return Vec::new();
     }
-    let may_be_inside = |vip: Vip| {
-        let mut of_family =
-            own_addresses(state).filter(|address| Family::of(address.ip) == vip.family());
-        of_family.any(|address| match address.subnet() {
-            Some(subnet) => subnet.contains(&vip.ip()),
-            // An address without a subnet, such as one from DHCPv6.
-            None => {
-                address.is_host_prefix() && address.interface == *interface && !address.may_be_vip()
-            }
-        })
-    };
     let is_outside = |vip: &Vip| {
-        !may_be_inside(*vip)
+        locate(network, interface, vip.ip()) == AddressLocation::Outside
             && !state.cluster.subnets.contains(*vip)
             && !all.features.is_leased(&eligible.service.key, *vip)
     };
     eligible.vips().filter(is_outside).collect()
 }
 
-/// Returns the warning for such an address. It is for the owner: other nodes may lack the interface.
-pub(super) fn outside_subnets_warning(
+/// Returns the warning for an address that is not in a working prefix of its link. It is for the
+/// owner: other nodes may lack the interface.
+pub(super) fn subnet_warning(
+    eligible: &EligibleService<'_>,
+    all: &PlannerState,
+) -> Option<ServiceWarning> {
+    outside_subnets_warning(eligible, all).or_else(|| deprecated_prefix_warning(eligible, all))
+}
+
+/// This has a reason of its own, because the cloud provider replaces some addresses on
+/// `OutsideSubnets`, and a router that only lacks its uplink takes the prefix up again.
+fn deprecated_prefix_warning(
+    eligible: &EligibleService<'_>,
+    all: &PlannerState,
+) -> Option<ServiceWarning> {
+    let (interface, _) = eligible.group.as_ref()?;
+    if !needs_prefix_of_link(eligible) {
+        return None;
+    }
+    for vip in eligible.vips() {
+        let location = locate(&all.common.network, interface, vip.ip());
+        let AddressLocation::InDeprecatedPrefix(prefix) = location else { continue };
+        let problem = format!(
+            "{vip} is in the prefix {prefix}, which the router has deprecated, so only clients in that network may \
+             reach it: check the uplink of the router"
+        );
+        let message = if all.features.is_leased(&eligible.service.key, vip) {
+            format!("{problem}; the lease follows when its DHCP server offers a new prefix")
+        } else {
+            let message = format!("{problem}; if the prefix has changed, correct the pool");
+            all.common.cluster.pools.with_command(&message, eligible.service)
+        };
+        return Some(ServiceWarning::OfFeature { reason: Reason::PrefixDeprecated, message });
+    }
+    None
+}
+
+fn outside_subnets_warning(
     eligible: &EligibleService<'_>,
     all: &PlannerState,
 ) -> Option<ServiceWarning> {
     let (interface, _) = eligible.group.as_ref()?;
     let vip = *vips_outside_subnets(eligible, interface, all).first()?;
-    let subnets = own_addresses(&all.common)
-        .filter(|address| address.interface == *interface)
-        .filter_map(|address| address.subnet());
-    let subnets: BTreeSet<_> =
-        subnets.filter(|subnet| Family::of(subnet.addr()) == vip.family()).collect();
+    let mut subnets = all.common.network.link_prefixes(interface);
+    subnets.retain(|subnet, _| Family::of(subnet.addr()) == vip.family());
     let known = if subnets.is_empty() {
         format!("they have no {} subnet on that interface", vip.family())
     } else {
-        format!("they are in {}", short_list(&subnets))
+        format!("they are in {}", short_list(subnets.keys()))
     };
     let message = format!(
         "{vip} is in no subnet of the nodes ({known}), so clients send its traffic to their router: correct the pool, \

@@ -198,9 +198,7 @@ fn other_pool_warning(
     state: &State,
     config: &Config,
 ) -> Option<ServiceWarning> {
-    let is_on_link =
-        |vip: &Vip| state.network.subnets(interface).any(|subnet| subnet.contains(&vip.ip()));
-    let vip = eligible.vips().find(|vip| !is_on_link(vip))?;
+    let vip = eligible.vips().find(|vip| state.network.on_link(interface, vip.ip()).is_none())?;
     if plan(state, config).gateways.keys().all(|network| network.interface != *interface) {
         return None;
     }

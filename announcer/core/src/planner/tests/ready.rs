@@ -1,10 +1,12 @@
 //! The condition `kube-vip.io/Ready`: who writes it, when, and that it costs a healthy Service no write.
 
 use super::bgp::config_for_all_nodes;
-use super::one_service::{Fixture, owned};
+use super::one_service::{Fixture, eth0, owned};
 use super::*;
 use crate::bgp::route_delivery::{Delivery, SessionResult};
 use crate::model::bgp_peer::PeerName;
+use crate::model::host_network::NetworkEvent;
+use crate::model::interface::{AddressOwner, HostAddress};
 use crate::model::state::ownership::OwnershipEvent;
 use crate::planner::features::FeatureEvent;
 use types::address::Family;
@@ -126,6 +128,31 @@ fn warnings_about_an_announced_service_leave_it_true() {
     let undone = ClusterEvent::UndoneServicesChanged([fixture.web.key.clone()].into());
     fixture.input([Event::Cluster(undone)]);
     assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, "UpdateUndone"))));
+}
+
+#[test]
+fn deprecated_prefix_is_a_warning_for_as_long_as_it_lasts() {
+    let own_address = |is_temporary| {
+        Event::Network(NetworkEvent::AddressUpdated(HostAddress {
+            interface: eth0(),
+            ip: "2001:db8::11".parse().unwrap(),
+            prefix_len: 64,
+            owner: AddressOwner::OtherProgram,
+            is_temporary,
+            is_permanent: false,
+        }))
+    };
+    let mut fixture = Fixture::announced(service("web", "2001:db8::100"));
+    fixture.input([own_address(false)]);
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, ""))));
+
+    fixture.input([own_address(true)]);
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, "PrefixDeprecated"))));
+    assert!(fixture.message().starts_with("2001:db8::100 is in the prefix 2001:db8::/64"));
+    assert_eq!(fixture.web.ingress.len(), 1);
+
+    fixture.input([own_address(false)]);
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, ""))));
 }
 
 #[test]
