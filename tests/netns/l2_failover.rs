@@ -13,6 +13,7 @@ mod default_route;
 mod faults;
 mod foreign_addresses;
 pub(crate) mod health;
+mod home_network;
 mod instance_names;
 mod joins;
 mod keepalived_baseline;

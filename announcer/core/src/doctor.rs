@@ -12,6 +12,7 @@ mod lost_nodes;
 mod other_programs;
 mod process;
 mod reported;
+mod routes;
 mod segment;
 
 pub use bgp::BgpSessionFacts;
@@ -111,17 +112,24 @@ pub struct Sysctls(pub BTreeMap<String, i64>);
 
 impl Sysctls {
     /// Parameters that are read for an interface, and for `all`.
-    pub const INTERFACE_SYSCTLS: [&'static str; 6] = [
+    pub const INTERFACE_SYSCTLS: [&'static str; 7] = [
         "ipv4/conf/{}/arp_announce",
         "ipv4/conf/{}/arp_ignore",
         "ipv4/conf/{}/forwarding",
         "ipv4/conf/{}/rp_filter",
+        "ipv6/conf/{}/accept_ra",
         "ipv6/conf/{}/disable_ipv6",
         "ipv6/conf/{}/forwarding",
     ];
 
     fn get(&self, family: &str, interface: &str, name: &str) -> Option<i64> {
         self.0.get(&format!("{family}/conf/{interface}/{name}")).copied()
+    }
+
+    /// Returns the name of a parameter of `interface` as sysctl(8) takes it: the dot in the name of
+    /// a VLAN becomes a slash.
+    fn name(family: &str, interface: &InterfaceName, name: &str) -> String {
+        format!("net.{family}.conf.{}.{name}", interface.0.replace('.', "/"))
     }
 
     /// Returns the IPv4 parameter that applies to `interface`: the higher one of its own and that of `all`.

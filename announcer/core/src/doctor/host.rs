@@ -1,12 +1,14 @@
 //! This host: settings, rights of the process, interfaces and kernel parameters.
 
-use super::{Facts, Finding, announced_vips};
+use super::routes::{
+    check_ipv6_default_route, check_prefixes, has_pool_gateway, only_routed_vips, own_addresses,
+};
+use super::{Facts, Finding, Sysctls, announced_vips};
 use crate::model::host_network::IPVS_INTERFACE;
 use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
 use crate::model::problems::{NODE_ADDRESS_REMEDY, NodeError};
 use crate::model::state::State;
 use crate::planner::Plan;
-use ipnet::IpNet;
 use std::collections::BTreeSet;
 use types::address::{Family, Vip};
 use types::node_status::candidates::CandidatesStatus;
@@ -55,13 +57,17 @@ pub(super) fn findings(
         findings.extend(check_foreign_vips(state, interface, &vips));
         // This node needs nothing for an address that it never announces, as of another rack.
         vips.retain(|vip| !of_other_nodes.contains(&vip.ip()));
-        findings.extend(check_subnets(state, interface, &vips));
+        findings.extend(check_prefixes(state, interface, &vips));
+        findings.extend(check_ipv6_default_route(facts, interface, &vips));
         if uses_arp {
             findings.extend(check_arp_parameters(facts, interface));
         }
         findings.extend(check_reverse_path_filter(facts, interface, &vips));
         findings.extend(check_ip_forwarding(facts, interface, &vips));
         findings.extend(check_ipv6_enabled(facts, interface, &vips));
+    }
+    if let Some(uplink) = state.network.uplink() {
+        findings.extend(check_ipv6_default_route(facts, uplink, &only_routed_vips(plan)));
     }
     findings
 }
@@ -146,78 +152,6 @@ fn node_error_finding(error: &NodeError) -> Finding {
             remedy,
         )
     }
-}
-
-/// Returns the addresses of `interface` that are not ours.
-fn own_addresses<'a>(
-    state: &'a State,
-    interface: &'a InterfaceName,
-) -> impl Iterator<Item = &'a HostAddress> + Clone {
-    let on_interface =
-        state.network.addresses().iter().filter(move |address| address.interface == *interface);
-    on_interface
-        .filter(|address| address.owner == AddressOwner::OtherProgram && !address.is_link_local())
-}
-
-fn has_subnet_of(address: &HostAddress, vip: Vip) -> bool {
-    !address.is_host_prefix()
-        && IpNet::new(address.ip, address.prefix_len).is_ok_and(|subnet| subnet.contains(&vip.ip()))
-}
-
-/// Returns whether the pool of `vip` has a gateway for it. The node then needs no address in that network.
-fn has_pool_gateway(state: &State, vip: Vip) -> bool {
-    let Some(pool) = state.cluster.pools.of(vip) else { return false };
-    pool.announcement.gateways.iter().any(|gateway| Family::of(gateway.addr()) == vip.family())
-}
-
-/// Checks that clients and this node have a route to each other: an address of the interface's subnet needs nothing else.
-fn check_subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for family in [Family::V4, Family::V6] {
-        let own =
-            own_addresses(state, interface).filter(|address| Family::of(address.ip) == family);
-        let outside: Vec<&Vip> = vips
-            .iter()
-            .filter(|vip| vip.family() == family)
-            .filter(|vip| !has_pool_gateway(state, **vip))
-            .filter(|vip| !own.clone().any(|address| has_subnet_of(address, **vip)))
-            .collect();
-        let Some(first) = outside.first() else { continue };
-        let has_gateway = state.network.has_gateway(family);
-        let other =
-            state.network.addresses().iter().find(|address| has_subnet_of(address, **first));
-        let remedy = match other {
-            Some(other) => format!(
-                "{} has that subnet: set vip_servicesinterface=auto, or name that interface there",
-                other.interface
-            ),
-            None => {
-                "use addresses of the interface's subnet, or add a route for them on the router"
-                    .to_owned()
-            }
-        };
-        if own.clone().next().is_none() && !has_gateway {
-            findings.push(Finding::fails(
-                "subnet",
-                format!(
-                    "{interface} has no {family} address, and this node no {family} default route"
-                ),
-                format!("this node cannot answer clients of {}", short_list(outside)),
-                format!("give {interface} an {family} address of the network"),
-            ));
-        } else {
-            findings.push(
-                Finding::warning(
-                    "subnet",
-                    format!("no subnet of {interface} contains {}", short_list(&outside)),
-                    "clients send traffic for these addresses to their router instead of this node",
-                    remedy,
-                )
-                .about(&outside),
-            );
-        }
-    }
-    findings
 }
 
 /// Finds addresses that another program has added to this host: it answers for them although it does not own them.
@@ -318,7 +252,8 @@ fn check_reverse_path_filter(
         "packets of clients behind a router are dropped, unless a routing rule sends return \
          traffic through this interface",
         format!(
-            "sysctl -w net.ipv4.conf.{interface}.rp_filter=2 (loose), and keep it in /etc/sysctl.d"
+            "sysctl -w {}=2 (loose), and keep it in /etc/sysctl.d",
+            Sysctls::name("ipv4", interface, "rp_filter")
         ),
     ))
 }
@@ -350,11 +285,28 @@ fn check_ip_forwarding(
                 "forwarding",
                 format!("the kernel does not forward {family} packets that arrive on {interface}"),
                 "connections to Services end at this node and reach no pod",
-                format!("sysctl -w {parameter}=1, and keep it in /etc/sysctl.d"),
+                forwarding_remedy(facts, interface, family, parameter),
             )
         })
     });
     findings.collect()
+}
+
+fn forwarding_remedy(
+    facts: &Facts,
+    interface: &InterfaceName,
+    family: Family,
+    parameter: &str,
+) -> String {
+    // With 0 a network manager reads the advertisements, and the kernel must not do it as well.
+    if family == Family::V6 && facts.sysctls.get("ipv6", &interface.0, "accept_ra") == Some(1) {
+        let accept_ra = Sysctls::name("ipv6", interface, "accept_ra");
+        return format!(
+            "sysctl -w {accept_ra}=2 {parameter}=1, and keep both in /etc/sysctl.d; with accept_ra=1, forwarding \
+             removes the default route"
+        );
+    }
+    format!("sysctl -w {parameter}=1, and keep it in /etc/sysctl.d")
 }
 
 fn check_ipv6_enabled(
@@ -376,7 +328,8 @@ fn check_ipv6_enabled(
         format!("IPv6 is disabled on {interface}"),
         format!("this node cannot announce {}", short_list(vips)),
         format!(
-            "sysctl -w net.ipv6.conf.{interface}.disable_ipv6=0, or boot without ipv6.disable=1"
+            "sysctl -w {}=0, or boot without ipv6.disable=1",
+            Sysctls::name("ipv6", interface, "disable_ipv6")
         ),
     ))
 }

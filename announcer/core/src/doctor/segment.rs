@@ -7,10 +7,14 @@ use crate::model::neighbors::neighbors_on;
 use crate::planner::Plan;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use types::address::{MacAddress, Vip};
+use types::address::{Family, MacAddress, Vip};
 use types::kubernetes::NodeName;
 use types::node_status::candidates::CandidatesStatus;
 use types::text::short_list;
+
+/// What to do if a node answers with two hardware addresses.
+const SECOND_INTERFACE_REMEDY: &str = "if the second MAC address is a second interface of the owner in this network, such as \
+    Wi-Fi beside the cable, run sysctl -w net.ipv4.conf.all.arp_ignore=1 on all nodes, and keep it in /etc/sysctl.d";
 
 pub(super) fn findings(
     facts: &Facts,
@@ -149,6 +153,7 @@ fn check_vip_owners(
     let (mut answered, mut silent) = (Vec::new(), Vec::new());
     // Group the addresses by the hosts that answer, because one host may have many of them.
     let (mut foreign, mut shared) = (VipsByHost::new(), VipsByHost::new());
+    let mut maybe_second_interface = BTreeSet::new();
     for vip in vips.intersection(&segment.probed) {
         let is_here = state.network.has_host_address(interface, vip.ip());
         let macs = segment.answers.get(&vip.ip()).into_iter().flatten();
@@ -165,6 +170,9 @@ fn check_vip_owners(
         let is_foreign = |mac: &&MacAddress| facts.hellos && !is_leased_to(plan, *vip, **mac);
         let unknown = macs.difference(&members).filter(is_foreign);
         let unknown: Vec<_> = unknown.map(|mac| describe_mac(*mac, segment)).collect();
+        if !is_here && may_be_second_interface(facts, &members, *vip, &macs) {
+            maybe_second_interface.insert(vip.ip());
+        }
         if !unknown.is_empty() {
             foreign.entry(unknown.join(", ")).or_default().push(vip);
         } else if count_hosts(&macs, segment) + usize::from(is_here) > 1 {
@@ -182,6 +190,11 @@ fn check_vip_owners(
         .map(|(who, vips)| foreign_host_finding(interface, who, vips, members.is_empty()));
     let mut findings: Vec<_> = foreign.collect();
     findings.extend(shared.iter().map(|(who, vips)| several_owners_finding(interface, who, vips)));
+    for conflict in &mut findings {
+        if conflict.addresses.iter().any(|ip| maybe_second_interface.contains(ip)) {
+            conflict.remedy = format!("{SECOND_INTERFACE_REMEDY}. If not: {}", conflict.remedy);
+        }
+    }
     if !answered.is_empty() {
         let message =
             format!("one node answers on {interface} for each of {}", short_list(answered));
@@ -203,6 +216,21 @@ fn check_vip_owners(
         );
     }
     findings
+}
+
+/// Returns whether one of the `macs` that answer for `vip` may be another interface of its owner.
+/// Linux answers ARP on every interface of a segment, and NDP only on the one with the address.
+fn may_be_second_interface(
+    facts: &Facts,
+    members: &BTreeSet<MacAddress>,
+    vip: Vip,
+    macs: &BTreeSet<MacAddress>,
+) -> bool {
+    if vip.family() != Family::V4 || macs.len() < 2 {
+        return false;
+    }
+    // Without hellos, any of them may be the owner's.
+    !facts.hellos || (!macs.is_disjoint(members) && !macs.is_subset(members))
 }
 
 /// Returns whether `vip` is from a DHCP lease of this cluster that has the hardware address `mac`.

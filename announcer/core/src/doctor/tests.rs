@@ -20,6 +20,8 @@ use types::labels::Labels;
 use types::node_status::features::DsrStatus;
 use types::state_machine::{StateMachine, Time};
 
+mod routes;
+
 const VIP: &str = "192.0.2.7";
 const VIP6: &str = "2001:db8::7";
 
@@ -44,6 +46,10 @@ fn address(interface: &str, ip: &str, prefix_len: u8) -> Event {
         is_temporary: false,
         is_permanent: false,
     }))
+}
+
+fn default_routes(families: &[Family]) -> Event {
+    Event::Network(NetworkEvent::DefaultRoutesChanged(families.iter().copied().collect()))
 }
 
 fn node(name: &str, health: NodeHealth) -> Event {
@@ -99,6 +105,7 @@ fn healthy() -> Facts {
     let objects = [
         address("eth0", "192.0.2.1", 24),
         address("eth0", "2001:db8::1", 64),
+        default_routes(&[Family::V4, Family::V6]),
         node("n1", NodeHealth::HEALTHY),
         node("n2", NodeHealth::HEALTHY),
         endpoint(&web),
@@ -218,6 +225,13 @@ impl Facts {
     #[track_caller]
     fn assert_no_problem(&self) {
         assert_eq!(self.problems(), []);
+    }
+
+    /// The remedy of the only problem.
+    #[track_caller]
+    fn only_remedy(&self) -> String {
+        assert_eq!(self.problems().len(), 1, "{:#?}", self.problems());
+        diagnose(self).remove(0).remedy
     }
 }
 
@@ -344,6 +358,30 @@ fn address_answered_by_foreign_host_is_reported() {
     let mut facts = answered_by(mac(7));
     facts.hellos = false;
     facts.assert_no_problem();
+}
+
+#[test]
+fn unknown_mac_beside_the_owners_may_be_its_second_interface() {
+    let names_second_interface = |vip: &str, macs: &[u8], hellos: bool| {
+        let mut facts = healthy().after([node("n3", NodeHealth::HEALTHY)]);
+        facts.hellos = hellos;
+        facts.segment().members.insert(sender("n3"), BTreeSet::from([mac(3)]));
+        facts
+            .segment()
+            .answers
+            .insert(vip.parse().unwrap(), macs.iter().copied().map(mac).collect());
+        // It may as well be another host, so the check fails either way.
+        facts.assert_only_problem(Level::Fails, "conflict", &[vip]);
+        let remedy = facts.only_remedy();
+        assert!(remedy.contains("remove the addresses"), "{remedy}");
+        remedy.contains("second interface") && remedy.contains("arp_ignore=1")
+    };
+    assert!(names_second_interface(VIP, &[2, 7], true));
+    assert!(names_second_interface(VIP, &[7, 8], false));
+    assert!(!names_second_interface(VIP, &[7], true), "the owner does not answer");
+    assert!(!names_second_interface(VIP, &[7, 8], true), "the owner does not answer");
+    assert!(!names_second_interface(VIP, &[2, 3], true), "two nodes answer");
+    assert!(!names_second_interface(VIP6, &[2, 7], true), "arp_ignore has no effect on NDP");
 }
 
 #[test]
