@@ -507,7 +507,7 @@ fn link_of_condition(ready: &Ready) -> Option<(LinkName, Link)> {
     ))
 }
 
-/// Adds what only `kube-vip doctor` knows in 0.4.0: a foreign subnet, and who else has the address.
+/// Adds what only `kube-vip doctor` knows: a missing route, who else has the address, and in 0.4.0 a foreign subnet.
 fn add_findings_of_doctor(service: &ServiceFacts, chain: &mut Chain) {
     for finding in &service.findings {
         let level = if finding.level == "fails" { Level::Fails } else { Level::Warning };

@@ -275,6 +275,20 @@ fn warning_of_a_true_condition_counts_and_cannot_steer_the_terminal() {
 }
 
 #[test]
+fn finding_of_doctor_about_a_route_gets_its_own_reason() {
+    for (check, reason) in [("prefix", "PrefixDeprecated"), ("defaultRoute", "NoDefaultRoute")] {
+        let mut facts = Cluster::healthy().facts();
+        let finding =
+            json!({"level": "warning", "check": check, "message": "what", "remedy": "how"});
+        facts.services[0].findings.push(serde_json::from_value(finding).unwrap());
+        let chain = Diagnosis::new(&facts).chain(&facts.services[0]);
+        let (name, link) = chain.first_broken().unwrap();
+        assert_eq!((name, link.reason.as_deref()), (LinkName::Routes, Some(reason)));
+        assert_eq!(link.message, "what: how");
+    }
+}
+
+#[test]
 fn user_who_may_read_only_the_service_sees_what_it_says() {
     let mut facts = Cluster::healthy().facts();
     facts = Facts { services: facts.services, ..Facts::default() };
