@@ -18,6 +18,7 @@ use crate::reserved_addresses::watch_reserved_addresses;
 use crate::similar_config_map;
 use futures::future::OptionFuture;
 use ipam::reconcile::reconcile;
+use ipam::report::service_problems::ServiceProblems;
 use ipam::state::IpamState;
 use ipam::state::event::Event;
 use ipam::state::fencing::{LATE_WRITE_TIMEOUT, UNFENCED_READ_INTERVAL};
@@ -163,6 +164,7 @@ struct Term<'a> {
     writes: PatchQueue<AddressPatch>,
     ready: ReadyWriter,
     ready_pods: ReadyPodsWatch,
+    problems: ServiceProblems,
     events_tx: mpsc::WeakSender<Event>,
     service_events: EventDeduplicator,
     /// When to repeat Warnings, and the Services whose turn in the present round has not come yet.
@@ -214,6 +216,7 @@ impl<'a> Term<'a> {
             writes: PatchQueue::new(writer()).with_undo_reporter(undo_reporter),
             ready: ReadyWriter::new(client.clone(), clock, writer(), config),
             ready_pods: ReadyPodsWatch::default(),
+            problems: ServiceProblems::default(),
             events_tx,
             repeat_at: clock.now() + WARNING_REPEAT_INTERVAL,
             unrepeated: BTreeSet::new(),
@@ -250,6 +253,10 @@ impl<'a> Term<'a> {
             self.apply_event(event);
         }
         tasks::send_if_changed(&self.context.ready_tx, self.ipam.is_synced());
+        // A part of the list would end the alerts of the other Services.
+        if self.ipam.is_synced() {
+            self.context.metrics.problems.set(&self.problems);
+        }
         self.plan_and_queue_patches(now);
     }
 
@@ -351,8 +358,20 @@ impl<'a> Term<'a> {
     }
 
     fn apply_event(&mut self, event: Event) {
-        let Event::PoolsChanged(data) = &event else { return self.ipam.apply(event) };
-        let data = data.clone();
+        let changed_service = match &event {
+            Event::PoolsChanged(data) => return self.apply_pools(data.clone()),
+            Event::ServiceUpdated(service) => Some(service.key.clone()),
+            Event::ServiceDeleted(key) => Some(key.clone()),
+            _ => None,
+        };
+        self.ipam.apply(event);
+        // Problems do not wait for the plan, which a new leader makes only after it has fenced.
+        if let Some(key) = changed_service {
+            self.problems.update(&self.ipam, &key);
+        }
+    }
+
+    fn apply_pools(&mut self, data: Option<BTreeMap<String, String>>) {
         let is_missing = data.is_none();
         if is_missing && !self.config_map_missing && self.metal.is_none() {
             let config_map = self.ipam.config_map().map(tracing::field::display);
@@ -365,7 +384,7 @@ impl<'a> Term<'a> {
             );
         }
         self.config_map_missing = is_missing;
-        self.ipam.apply(event);
+        self.ipam.apply(Event::PoolsChanged(data.clone()));
         self.config_map_reporter.report_version(data, &self.ipam, &self.context.metrics);
     }
 

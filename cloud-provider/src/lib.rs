@@ -8,6 +8,7 @@ pub mod controller;
 mod metal;
 pub mod metrics;
 mod original_provider;
+pub mod problem_metrics;
 mod ready_pods;
 mod ready_writer;
 pub mod reserved_addresses;

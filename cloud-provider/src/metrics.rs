@@ -1,5 +1,6 @@
 //! Prometheus metrics, listed in docs/reference/metrics.md.
 
+use crate::problem_metrics::ProblemMetrics;
 use ipam::state::IpamState;
 use ipam::state::free_addresses::PoolState;
 use ipam::state::refusal::REFUSAL_REASONS;
@@ -42,6 +43,8 @@ pub struct Metrics {
     pub requests: ApiRequestMetrics,
     /// Requests to Equinix Metal.
     pub cloud_requests: CloudRequestMetrics,
+    /// Services whose condition has a problem.
+    pub problems: ProblemMetrics,
     reservations: Gauge,
     unused_reservations: Gauge,
     writes: Counter,
@@ -80,6 +83,7 @@ impl Metrics {
             events: EventMetrics::register(registry),
             requests: ApiRequestMetrics::register(registry),
             cloud_requests: CloudRequestMetrics::register(registry),
+            problems: ProblemMetrics::default(),
             reservations: Gauge::default(),
             unused_reservations: Gauge::default(),
             writes: Counter::default(),
@@ -131,6 +135,7 @@ impl Metrics {
             metrics.invalid_keys.clone(),
         );
         registry.register_collector(Box::new(metrics.pool_gauges.clone()));
+        registry.register_collector(Box::new(metrics.problems.clone()));
         metrics
     }
 
@@ -164,9 +169,10 @@ impl Metrics {
         self.unused_reservations.set(i64::try_from(unused).unwrap_or(i64::MAX));
     }
 
-    /// Clears the gauges of pools, reservations and waiting Services: only the leader knows their values.
+    /// Clears the gauges of pools, reservations and Services: only the leader knows their values.
     pub fn clear_ipam_gauges(&self) {
         self.set_reservations(0, 0);
+        self.problems.clear();
         self.invalid_keys.clear();
         self.pool_gauges.set(Vec::new(), std::collections::BTreeMap::new());
     }

@@ -9,4 +9,5 @@ pub mod explain;
 pub mod findings;
 pub mod pools_report;
 pub mod ready_condition;
+pub mod service_problems;
 pub mod snapshot;

@@ -26,6 +26,7 @@ mod report;
 mod requested;
 mod reserved;
 mod restarts;
+mod service_problems;
 mod sharing;
 mod sharing_keys;
 mod shortage;

@@ -134,3 +134,116 @@ impl Reason {
         self.into()
     }
 }
+
+/// What a reason in the condition of a Service means for its clients; the worst first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Impact {
+    /// Some or all connections fail. The alert is a warning.
+    ClientsFail,
+    /// That depends on the routers, which we do not know. The alert has the severity info.
+    ClientsMayFail,
+    /// Clients are served, or there is nothing to serve them. There is no alert.
+    Harmless,
+}
+
+impl Impact {
+    /// Returns the impact of `reason`. Each reason is named, so that a new one does not compile without a decision.
+    #[must_use]
+    pub const fn of(reason: Reason) -> Self {
+        match reason {
+            // A router may have a route to the address on that segment.
+            Reason::OutsideSubnets => Self::ClientsMayFail,
+            // Scaling to zero is no fault, and pods that crash have the alerts of Kubernetes.
+            Reason::NoEndpoints
+            // These occur only with the status True: a request is not met, and new connections work all the same.
+            | Reason::UnknownAnnotation
+            | Reason::AddressShared
+            | Reason::DSRUnavailable
+            | Reason::InterfaceIgnored
+            | Reason::LeaseNameIgnored
+            | Reason::RouteIgnored
+            | Reason::ConnectionsNotKept => Self::Harmless,
+            // The Service has no address.
+            Reason::NoPool
+            | Reason::UnknownPool
+            | Reason::PoolEmpty
+            | Reason::PoolSyntax
+            | Reason::FamilyUnavailable
+            | Reason::DualStackPoolMissing
+            | Reason::Exhausted
+            | Reason::StaticInvalid
+            | Reason::StaticConflict
+            | Reason::LimitExceeded
+            | Reason::NotAllowed
+            | Reason::NoNodes
+            | Reason::CloudRequestFailed
+            | Reason::UpdateRejected
+            | Reason::UpdateTimedOut
+            | Reason::UpdateUndone
+            // It is not announced, or not for all of its clients, ports, addresses or pods.
+            | Reason::NoAnnouncer
+            | Reason::AnnouncerStopped
+            | Reason::NoAddress
+            | Reason::NotAnnounced
+            | Reason::AddressConflict
+            | Reason::EgressUnavailable
+            | Reason::EgressNetworkUnknown
+            | Reason::EgressPortsExhausted
+            | Reason::InterfaceInvalid
+            | Reason::AwaitsDHCP
+            | Reason::DHCPRefused
+            | Reason::CloudAssignmentFailed
+            | Reason::AddressInvalid
+            | Reason::NameNotResolved
+            | Reason::AddressTaken
+            | Reason::StatusRejected
+            | Reason::PortMappingIgnored
+            | Reason::PortMappingFailed
+            | Reason::NoCommonNode
+            | Reason::NoBGPPeer
+            | Reason::NodeUnknown
+            | Reason::FeatureUnsupported
+            | Reason::NetworkSetupFailed
+            | Reason::GatewayNotUsed
+            | Reason::EgressNeedsRoute
+            | Reason::MissingRights
+            // No condition has these. One that gets there alerts until it is sorted in above.
+            | Reason::RequestNotMet
+            | Reason::OutsidePool
+            | Reason::AddressReplaced
+            | Reason::ExternalIPsUnsafe
+            | Reason::WrongType
+            | Reason::WrongClass
+            | Reason::WrongNamespace
+            | Reason::Ignored
+            | Reason::Deleting
+            | Reason::NoProvider
+            | Reason::Pending
+            | Reason::NoOwner
+            | Reason::OwnerLost
+            | Reason::NotInStatus
+            | Reason::NoHellos
+            | Reason::ConnectionRefused
+            | Reason::AddressAllocated
+            | Reason::AddressMoved
+            | Reason::VIPUsedAsNodeAddress
+            | Reason::ForeignControlPlaneAddress
+            | Reason::NodeAvoided
+            | Reason::TenantsNotIsolated
+            | Reason::PacketLoss
+            | Reason::BGPPeerUnusable
+            | Reason::BGPSessionEstablished
+            | Reason::BGPSessionEnded
+            | Reason::BGPSessionFailed
+            | Reason::BGPSessionWithoutGrace
+            | Reason::BGPRoutesUntold
+            | Reason::BGPRoutesUncounted
+            | Reason::BGPRoutesMalformed
+            | Reason::PoolsAccepted
+            | Reason::InvalidPool
+            | Reason::InvalidOption
+            | Reason::UnknownPeer
+            | Reason::UnknownKey => Self::ClientsFail,
+        }
+    }
+}

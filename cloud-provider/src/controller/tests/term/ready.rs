@@ -1,7 +1,8 @@
 //! Conditions and repeated Warnings, at the rate at which a term writes them.
 
-use super::fixture::{TermFixture, service};
+use super::fixture::{TermFixture, service, service_with_address};
 use serde_json::json;
+use shared::testing::MockRequest;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -59,4 +60,30 @@ async fn older_role_gets_one_attempt_in_five_minutes_and_the_events_all_the_same
     fixture.forbids_status = false;
     event_times(&mut fixture, Duration::from_secs(20)).await;
     assert_eq!(fixture.status_patches.len(), 21);
+}
+
+#[tokio::test(start_paused = true)]
+async fn problem_that_a_node_reports_is_exported_once_all_is_listed_and_until_it_ends() {
+    let with_condition = |version, status: &str, reason: &str| {
+        let mut web = service_with_address("web", version, "10.0.0.1");
+        web["status"] = json!({
+            "loadBalancer": {"ingress": [{"ip": "10.0.0.1"}]},
+            "conditions": [{
+                "type": "kube-vip.io/Ready", "status": status, "reason": reason,
+                "message": "why", "lastTransitionTime": "2026-01-01T00:00:00Z",
+            }],
+        });
+        web
+    };
+    let web =
+        r#"service_problem{service_namespace="shop",service_name="web",reason="NotAnnounced"}"#;
+    let services = vec![with_condition(7, "False", "NotAnnounced")];
+    let mut fixture = TermFixture::start(services, json!({"range-global": "10.0.0.1-10.0.0.9"}));
+    assert_eq!(fixture.metric("services_with_problem"), None);
+    fixture.collect_requests().await.into_iter().for_each(MockRequest::accept);
+    assert_eq!([fixture.metric(web), fixture.metric("services_with_problem")], [Some(1.0); 2]);
+
+    fixture.send_service(&with_condition(2_000, "True", "Announced")).await;
+    fixture.collect_requests().await;
+    assert_eq!([fixture.metric(web), fixture.metric("services_with_problem")], [None, Some(0.0)]);
 }
