@@ -1,9 +1,12 @@
 //! Health, readiness and status endpoints of the process.
 
 pub mod address_metrics;
+pub mod role_metrics;
+pub mod routed_addresses;
 mod summary;
 
 use crate::admin::address_metrics::AddressMetrics;
+use crate::admin::routed_addresses::RoutedScope;
 use crate::context::Context;
 use crate::daemon::{Daemon, Endpoints, StatusPart};
 use crate::election::{ElectionReports, ElectionRequest};
@@ -43,6 +46,8 @@ pub(crate) fn start(
     hello_requests_tx: mpsc::Sender<ElectionRequest>,
 ) -> anyhow::Result<()> {
     summary::register(context, daemon);
+    role_metrics::register(daemon.registry(), &context.config);
+    let config = context.config.planner.clone();
     let Endpoints { mut registry, status_parts, pages, heartbeats } =
         std::mem::take(&mut daemon.endpoints);
     let collector = StatusCollector {
@@ -54,6 +59,8 @@ pub(crate) fn start(
         ownership_rx: context.ownership.subscribe(),
         installed_rx: context.installed.subscribe(),
         withheld_rx: daemon.watch_plan_part(|plan, _| plan.withheld_vips.clone()),
+        routed_scope_rx: daemon
+            .watch_plan_part(move |plan, state| RoutedScope::of_plan(plan, &state.common, &config)),
         cache: Mutex::default(),
         address_metrics: AddressMetrics::register(&mut registry),
         addresses_updated_at: Mutex::default(),
@@ -158,6 +165,7 @@ struct StatusCollector {
     /// VIPs configured on interfaces.
     installed_rx: watch::Receiver<Arc<InstalledByInterface>>,
     withheld_rx: watch::Receiver<WithheldVips>,
+    routed_scope_rx: watch::Receiver<RoutedScope>,
     /// The cached answer and its time.
     cache: Mutex<Option<(Time, String)>>,
     /// Metrics of single addresses.
@@ -238,10 +246,13 @@ impl StatusCollector {
         let is_concerned = unowned.values().any(|groups| !groups.is_empty())
             || ownership.values().any(|owned| !owned.groups.is_empty());
         let services = if is_concerned { self.request_service_report().await } else { None };
-        let by_vip = services.unwrap_or_default().by_vip;
-        let mut addresses = AddressOwnership::new(&interfaces, &ownership, &unowned, &by_vip);
+        let services = services.unwrap_or_default();
+        let mut addresses =
+            AddressOwnership::new(&interfaces, &ownership, &unowned, &services.by_vip);
         addresses.add_withheld(&self.withheld_rx.borrow());
         self.address_metrics.set(addresses);
+        let routed = self.routed_scope_rx.borrow().addresses(&services, &self.withheld_rx.borrow());
+        self.address_metrics.set_routed(routed);
         *updated_at = Some(self.clock.now());
     }
 

@@ -2,6 +2,7 @@
 //! that series end with what they name.
 
 use announcer::admin::address_metrics::AddressMetrics;
+use announcer::admin::role_metrics;
 use announcer::balancer::metrics::BalancerMetrics;
 use announcer::bfd::BfdMetrics;
 use announcer::bgp::metrics::{BgpMetrics, PeerMetrics};
@@ -62,6 +63,7 @@ fn documentation_has_every_metric() {
         config::parse_config(&["--arp".to_owned(), "--services".to_owned()], &env).unwrap();
     let mut daemon = Daemon::new("n1");
     let registry = daemon.registry();
+    role_metrics::register(registry, &daemon_config);
     let links = LinkMonitorMetrics::register(registry);
     let _ = ApiRequestMetrics::register(registry);
     let mut state = State::default();
@@ -101,6 +103,7 @@ fn documentation_has_every_metric() {
         interface: InterfaceName("eth0".to_owned()),
         services: [ServiceKey::new("default", "web")].into(),
     };
+    addresses.set_routed([(address.vip, address.services.clone())].into());
     addresses.set(AddressOwnership {
         owned: vec![(address.clone(), Time::START)],
         unowned: vec![address],
@@ -167,4 +170,24 @@ fn removed_bgp_peer_loses_its_series() {
     assert!(!series_of(&registry, "192.0.2.1").is_empty());
     drop(metrics);
     assert_eq!(series_of(&registry, "192.0.2.1"), [""; 0]);
+}
+
+#[test]
+fn process_has_a_series_for_each_of_its_roles() {
+    let services = r#"role_info{role="services",class="kube-vip.io/kube-vip-class"} 1"#;
+    let control_plane = r#"role_info{role="control_plane",class=""} 1"#;
+    let cases: [(&str, &[&str]); 3] = [
+        ("--arp --services", &[services]),
+        ("--arp --controlplane --address=192.0.2.7", &[control_plane]),
+        ("--arp --controlplane --address=192.0.2.7 --services", &[control_plane, services]),
+    ];
+    let env = Environment { host_name: "n1".to_owned(), ..Environment::default() };
+    for (arguments, expected) in cases {
+        let arguments: Vec<_> = arguments.split(' ').map(str::to_owned).collect();
+        let mut registry = Registry::default();
+        role_metrics::register(&mut registry, &config::parse_config(&arguments, &env).unwrap());
+        let mut series = series_of(&registry, "");
+        series.sort();
+        assert_eq!(series, expected);
+    }
 }

@@ -1,15 +1,18 @@
-//! Metrics of single addresses: which ones this node owns, and which have no owner. The admin server brings them up to date when
-//! they are asked for.
+//! Metrics of single addresses: which ones this node owns, which have no owner, and which need none. The admin server brings them
+//! up to date when they are asked for.
 
+use crate::admin::routed_addresses::RoutedAddresses;
 use announcer_core::election::address_ownership::{AddressOwnership, WantedAddress};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::{Registry, Unit};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use types::kubernetes::ServiceKey;
 use types::state_machine::Time;
 
 /// The latest values. Clones share them.
@@ -18,6 +21,7 @@ pub struct AddressMetrics {
     /// Unix time at which the clock of the state machines began. It is read once, so that the time of a takeover never changes.
     clock_start: Duration,
     ownership: Arc<RwLock<AddressOwnership>>,
+    routed: Arc<RwLock<RoutedAddresses>>,
 }
 
 #[derive(Debug, EncodeLabelSet)]
@@ -28,19 +32,31 @@ struct AddressLabels {
     service_name: String,
 }
 
+#[derive(Debug, EncodeLabelSet)]
+struct RoutedLabels {
+    address: String,
+    service_namespace: String,
+    service_name: String,
+}
+
 impl AddressMetrics {
     /// Creates the metrics and registers them in `registry`.
     #[must_use]
     pub fn register(registry: &mut Registry) -> Self {
         let clock_start = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let metrics = Self { clock_start, ownership: Arc::default() };
+        let metrics = Self { clock_start, ownership: Arc::default(), routed: Arc::default() };
         registry.register_collector(Box::new(metrics.clone()));
         metrics
     }
 
-    /// Replaces all values.
+    /// Replaces the addresses that this node owns, and those that lack an owner.
     pub fn set(&self, ownership: AddressOwnership) {
         *self.ownership.write().unwrap_or_else(PoisonError::into_inner) = ownership;
+    }
+
+    /// Replaces the addresses that several nodes announce by routes.
+    pub fn set_routed(&self, routed: RoutedAddresses) {
+        *self.routed.write().unwrap_or_else(PoisonError::into_inner) = routed;
     }
 
     fn unix_time(&self, time: Time) -> f64 {
@@ -69,20 +85,37 @@ impl Collector for AddressMetrics {
         for address in &ownership.unowned {
             encode_address(&mut gauge, address, 1.0)?;
         }
+        let mut gauge = encoder.encode_descriptor(
+            "address_routed_info",
+            "1 for an address that several nodes announce by routes, without an owner; one node lists those of all Services",
+            None,
+            MetricType::Gauge,
+        )?;
+        for (vip, services) in self.routed.read().unwrap_or_else(PoisonError::into_inner).iter() {
+            for (service_namespace, service_name) in service_labels(services) {
+                let address = vip.ip().to_string();
+                let labels = RoutedLabels { address, service_namespace, service_name };
+                ConstGauge::new(1.0).encode(gauge.encode_family(&labels)?)?;
+            }
+        }
         Ok(())
     }
 }
 
-/// Writes a value for each Service of `address`, and one for an address that no Service has.
+/// Returns the namespace and name of each Service, and an empty pair for an address that no Service has.
+fn service_labels(services: &BTreeSet<ServiceKey>) -> impl Iterator<Item = (String, String)> {
+    let without_service = services.is_empty().then(|| (String::new(), String::new()));
+    let labels = services.iter().map(|key| (key.namespace.to_string(), key.name.to_string()));
+    labels.chain(without_service)
+}
+
+/// Writes a value for each Service of `address`.
 fn encode_address(
     gauge: &mut MetricEncoder<'_>,
     address: &WantedAddress,
     value: f64,
 ) -> Result<(), fmt::Error> {
-    let services =
-        address.services.iter().map(|key| (key.namespace.to_string(), key.name.to_string()));
-    let without_service = address.services.is_empty().then(|| (String::new(), String::new()));
-    for (service_namespace, service_name) in services.chain(without_service) {
+    for (service_namespace, service_name) in service_labels(&address.services) {
         let labels = AddressLabels {
             address: address.vip.ip().to_string(),
             interface: address.interface.0.clone(),

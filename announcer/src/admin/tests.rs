@@ -267,6 +267,7 @@ fn collector(
         .1,
         installed_rx: watch::channel(Arc::new(installed())).1,
         withheld_rx: watch::channel(BTreeMap::new()).1,
+        routed_scope_rx: watch::channel(RoutedScope::default()).1,
         cache: tokio::sync::Mutex::default(),
         address_metrics: AddressMetrics::register(&mut Registry::default()),
         addresses_updated_at: tokio::sync::Mutex::default(),
@@ -342,6 +343,37 @@ async fn addresses_are_counted_with_their_services() {
             r#"address_takeover_time_seconds{{address="192.0.2.9",interface="eth0",service_namespace="default",service_name="{name}"}} "#
         );
         assert!(line.starts_with(&series), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn routed_addresses_of_services_are_listed_by_one_node_unless_they_are_withheld() {
+    let control_plane =
+        r#"address_routed_info{address="192.0.2.7",service_namespace="",service_name=""} 1.0"#;
+    let web = r#"address_routed_info{address="192.0.2.20",service_namespace="default",service_name="web"} 1.0"#;
+    let answer = |reply_tx: oneshot::Sender<ServiceReport>| {
+        let routed = [20, 21].map(|number| types::node_status::RoutedAddressStatus {
+            address: vip(number).ip(),
+            services: Vec::new(),
+            nodes: Vec::new(),
+            node_count: 2,
+        });
+        let by_vip = [(vip(20), [ServiceKey::new("default", "web")].into())].into();
+        let report = ServiceReport { by_vip, routed: routed.into(), ..ServiceReport::default() };
+        drop(reply_tx.send(report));
+    };
+    for (lists_services, expected) in
+        [(true, vec![control_plane, web]), (false, vec![control_plane])]
+    {
+        let (hello_requests_tx, _, _thread) = answer_requests(hello_thread);
+        let (services, _, _loop) = answer_requests(answer);
+        let mut collector = collector(hello_requests_tx, services);
+        let scope = RoutedScope { lists_services, control_plane: [vip(7)].into() };
+        collector.routed_scope_rx = watch::channel(scope).1;
+        collector.withheld_rx = watch::channel([(vip(21), BTreeSet::new())].into()).1;
+        let mut lines = address_metrics(collector).await;
+        lines.retain(|line| line.starts_with("address_routed_info"));
+        assert_eq!(lines, expected);
     }
 }
 
