@@ -4,10 +4,13 @@
 #![expect(clippy::indexing_slicing, reason = "what a JSON value lacks is null")]
 
 mod alerts;
+mod dashboard;
 mod files;
 mod fixture;
 mod prometheus;
 mod promtool;
+mod roles;
+mod services;
 
 use anyhow::{Context, Result, ensure};
 use fixture::Monitored;
@@ -58,7 +61,8 @@ async fn panels_have_data_and_faults_raise_alerts() -> Result<()> {
         "Node n2 has no fence on eth0",
         "Node n1 has no BGP session with 198.18.0.13:179",
         "Node n2 has no BGP session with 198.18.0.13:179",
-        "Pool pool-lan has 0 free IPv4 addresses left",
+        "Connections of Service default/late fail: Exhausted",
+        "Connections of Service default/taken fail: AddressConflict",
         "Services that are refused an address (Exhausted): 1",
     ];
     wait::answer("an alert for each fault", SOON, || async {
@@ -79,18 +83,61 @@ async fn panels_have_data_and_faults_raise_alerts() -> Result<()> {
         "AddressWithoutOwner",
         "BgpSessionDown",
         "FenceMissing",
+        "ServiceUnreachable",
         "ServicesWaiting",
     ];
     let late = [
         "AddressWithoutOwner",
         "BgpSessionDown",
         "FenceMissing",
-        "PoolNearlyFull",
+        "ServiceUnreachable",
         "ServicesWaiting",
     ];
     let firing: [(usize, &[&str]); 4] =
         [(29, &[]), (36, &["AddressFlapping"]), (42, &early), (55, &late)];
     timeline.check_firing(&firing).await
+}
+
+/// Waits until the reasons in the metric of problems are `reasons`, and the alerts about single Services are `alerts`.
+async fn await_problems(monitored: &Monitored, reasons: &[&str], alerts: &[&str]) -> Result<()> {
+    let prometheus = &monitored.prometheus;
+    wait::answer(&format!("the problems {reasons:?}"), LATER, || async {
+        let total = format!("kube_vip_cloud_provider_services_with_problem == {}", reasons.len());
+        ensure!(!prometheus.query(&total).await?.is_empty(), "another total");
+        let rows = prometheus.query("kube_vip_cloud_provider_service_problem").await?;
+        ensure!(rows.iter().map(|row| &row["metric"]["reason"]).eq(reasons), "{rows:?}");
+        let mut summaries = prometheus.alert_summaries().await?;
+        summaries.retain(|summary| summary.starts_with("Connections of"));
+        ensure!(summaries == alerts, "{summaries:?}");
+        Ok(())
+    })
+    .await
+    .with_context(|| monitored.last_lines())
+}
+
+#[tokio::test]
+async fn service_alerts_while_no_node_announces_it_and_not_after_harmless_events() -> Result<()> {
+    let mut monitored = Monitored::start().await?;
+    let ingress = monitored.expose_by_bgp("ingress", "n2").await?;
+    let addresses = format!("({}) == 2", files::panel_query("Addresses")?);
+    wait::answer("an address with an owner, and one by BGP", LATER, || async {
+        ensure!(!monitored.prometheus.query(&addresses).await?.is_empty(), "another number");
+        Ok(())
+    })
+    .await
+    .with_context(|| monitored.last_lines())?;
+    monitored.move_the_address().await?;
+    monitored.restart_announcers().await?;
+    await_problems(&monitored, &[], &[]).await?;
+
+    // Its only pod moves to the node without kube-vip.
+    monitored.segment.set_endpoints("ingress", &["n3".to_owned()]).await?;
+    let alert = "Connections of Service default/ingress fail: NotAnnounced";
+    await_problems(&monitored, &["NotAnnounced"], &[alert]).await?;
+    monitored.segment.set_endpoints("ingress", &[]).await?;
+    await_problems(&monitored, &["NoEndpoints"], &[]).await?;
+    ingress.delete().await?;
+    await_problems(&monitored, &[], &[]).await
 }
 
 #[tokio::test]

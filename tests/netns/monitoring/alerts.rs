@@ -67,7 +67,8 @@ const FAULTS: [(&str, &str, &str, usize); 16] = [
 ];
 
 /// Gauges of which no value means trouble, or only one that an alert sees in another gauge.
-const GAUGES_WITHOUT_ALERT: [&str; 13] = [
+const GAUGES_WITHOUT_ALERT: [&str; 14] = [
+    "address_routed_info",
     "balancer_open_connections",
     "bgp_prefixes_advertised",
     "bgp_prefixes_received",
@@ -167,6 +168,23 @@ async fn absent_cloud_providers_fire_unless_the_leader_is_left() -> Result<()> {
     let timeline = outage(10, healthy_without(&["leader", "standby"]));
     timeline.check_firing(&[(9, &[]), (10, &["CloudProviderWithoutLeader"]), (15, &[])]).await?;
     outage(10, healthy_without(&["standby"])).check_firing(&[(14, &[])]).await
+}
+
+#[tokio::test]
+async fn nearly_full_pool_fires_unless_it_is_small() -> Result<()> {
+    let alert: &[&str] = &["PoolNearlyFull"];
+    for (size, free, alerts) in
+        [(1, 0, &[][..]), (10, 0, &[]), (11, 1, alert), (100, 9, alert), (100, 10, &[])]
+    {
+        let mut scrape = healthy();
+        for (gauge, value) in [("size", size), ("free", free)] {
+            let labels = r#"family="IPv4",pool="pool-lan""#;
+            let sample = format!("kube_vip_cloud_provider_pool_{gauge}{{{labels}}} {value}");
+            scrape.extend(samples(&sample, "leader"));
+        }
+        steady(11, scrape).check_firing(&[(9, &[]), (10, alerts)]).await?;
+    }
+    Ok(())
 }
 
 #[tokio::test]

@@ -1,9 +1,11 @@
 //! The files in manifests/monitoring/, read as their users read them.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
-use tests::local::root;
+use tests::local::{program, root};
+use tests::process::run;
 
 /// The path of `file`.
 pub(crate) fn path(file: &str) -> PathBuf {
@@ -46,11 +48,34 @@ pub(crate) fn documented_metrics() -> Result<Vec<Metric>> {
     Ok(page.lines().filter(|line| line.starts_with("| kube_vip_")).filter_map(metric).collect())
 }
 
-fn panels() -> Result<Vec<Value>> {
+pub(crate) fn guide() -> Result<String> {
+    Ok(std::fs::read_to_string(root().join("docs/guides/monitoring.md"))?)
+}
+
+/// The rows, and the panels that are in none.
+pub(crate) fn top_panels() -> Result<Vec<Value>> {
     let dashboard: Value = serde_json::from_str(&read("dashboard.json")?)?;
     let panels = dashboard["panels"].as_array().context("no panels")?;
     ensure!(!panels.is_empty(), "no panels");
     Ok(panels.clone())
+}
+
+/// All panels, also those in rows.
+pub(crate) fn panels() -> Result<Vec<Value>> {
+    let mut panels = Vec::new();
+    for panel in top_panels()? {
+        match panel["panels"].as_array() {
+            Some(in_row) => panels.extend(in_row.iter().cloned()),
+            None => panels.push(panel),
+        }
+    }
+    Ok(panels)
+}
+
+/// The first query of the panel with this `title`.
+pub(crate) fn panel_query(title: &str) -> Result<String> {
+    let found = panel_queries("5m")?.into_iter().find(|(of_panel, _)| of_panel == title);
+    Ok(found.with_context(|| format!("no panel {title}"))?.1)
 }
 
 /// The title and query of each panel, with the interval that Grafana would insert.
@@ -92,7 +117,7 @@ fn dashboard_works_with_any_data_source_and_job_name() -> Result<()> {
 
 #[test]
 fn guide_lists_each_alert_with_its_severity_and_wait() -> Result<()> {
-    let guide = std::fs::read_to_string(root().join("docs/guides/monitoring.md"))?;
+    let guide = guide()?;
     for rule in rules()? {
         let name = rule["alert"].as_str().context("no name")?;
         let severity = rule["labels"]["severity"].as_str().context("no severity")?;
@@ -100,6 +125,42 @@ fn guide_lists_each_alert_with_its_severity_and_wait() -> Result<()> {
             rule["for"].as_str().unwrap_or("at once").replace('m', " min").replace('h', " h");
         let row = format!("| `{name}` | {severity} | {wait} |");
         ensure!(guide.contains(&row), "the guide lacks {row}");
+    }
+    Ok(())
+}
+
+/// The plugin finds the pods of the manifests and of Helm. `kube-vip` itself is at hand only on a host outside a cluster.
+#[tokio::test]
+async fn each_alert_names_a_command_that_works_with_any_installation() -> Result<()> {
+    let mut subcommands = BTreeSet::new();
+    for rule in rules()? {
+        let (name, text) = (&rule["alert"], &rule["annotations"]["description"]);
+        let text = text.as_str().context("no description")?;
+        let commands: Vec<_> = text.split('"').skip(1).step_by(2).collect();
+        for command in &commands {
+            match command.split(' ').collect::<Vec<_>>()[..] {
+                ["kubectl", "vip", word, ..] => {
+                    subcommands.insert(("kubectl-vip", word.to_owned()))
+                }
+                ["kube-vip", word] if text.contains("outside a cluster") => {
+                    subcommands.insert(("kube-vip", word.to_owned()))
+                }
+                _ => bail!("{name} names {command:?}"),
+            };
+        }
+        // Raft runs only outside a cluster; the other two mostly do.
+        let query = rule["expr"].to_string();
+        if ["_raft_", "_balancer_", "_config_file_"].iter().any(|part| query.contains(part)) {
+            ensure!(commands.contains(&"kube-vip status"), "{name} lacks kube-vip status");
+        }
+        let names_plugin = commands.iter().any(|command| command.starts_with("kubectl vip "));
+        ensure!(names_plugin || query.contains("_raft_"), "{name} names no command of the plugin");
+    }
+    for (name, word) in subcommands {
+        let mut command = program(name)?;
+        command.args([&word, "--help"]);
+        let ended = run(command).await?;
+        ensure!(ended.status.success() && ended.stderr.is_empty(), "{name}: {}", ended.stderr);
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 use std::process::Stdio;
 use tests::cluster::programs::{ANNOUNCER, CLOUD_PROVIDER};
-use tests::cluster::service::NewService;
+use tests::cluster::service::{NewService, TestService};
 use tests::cluster::{SOON, SYSTEM, wait};
 use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::objects::NAMESPACE;
@@ -30,6 +30,8 @@ const OURS: AsNumber = AsNumber(65_001);
 const THEIRS: AsNumber = AsNumber(65_002);
 /// The address of the Service `web`.
 const VIP: &str = "198.18.0.100";
+/// The only address of a pool that all nodes announce by BGP.
+const ROUTED_VIP: &str = "198.19.0.1";
 /// Holds the fence of n2, so that kube-vip cannot change it.
 const FENCE_OF_ANOTHER: &[u8] =
     b"delete table netdev kube-vip-svc/eth0; add table netdev kube-vip-svc/eth0 { flags owner; }\n";
@@ -43,13 +45,16 @@ pub(crate) struct Monitored {
     router: Option<Router>,
     _owner_of_fence: Option<Child>,
     provider: Running,
-    segment: BareSegment,
+    pub(crate) segment: BareSegment,
 }
 
 impl Monitored {
     pub(crate) async fn start() -> Result<Self> {
         let mut segment = BareSegment::make(PODS.len()).await?;
-        let pools = json!({"pool-lan": "addresses: 198.18.0.100-198.18.0.101"});
+        let pools = json!({
+            "pool-lan": "addresses: 198.18.0.100-198.18.0.101",
+            "pool-routed": format!("addresses: {ROUTED_VIP}/32\nannounce: bgp\nauto-assign: false"),
+        });
         segment.api.set_pools(&pools).await?;
         let peer = |node: &str| -> Result<_> {
             Ok(neighbor(PeerName::Address(node.parse()?), THEIRS, OURS))
@@ -57,10 +62,8 @@ impl Monitored {
         let peers = [peer("198.18.0.11")?, peer("198.18.0.12")?];
         let router =
             Router::start(Program::Frr, |program| segment.on("n3", program), &peers).await?;
-        let (own, peer) = (OURS.to_string(), format!("198.18.0.13:{THEIRS}"));
-        let bgp = [("bgp_enable", "true"), ("bgp_as", own.as_str()), ("bgp_peers", peer.as_str())];
         for node in ["n1", "n2"] {
-            segment.start_announcer(node, &bgp)?;
+            start_announcer(&mut segment, node)?;
         }
         let provider = binary("kube-vip-cloud-provider")?;
         let mut command = segment.on("n3", "setpriv");
@@ -129,6 +132,21 @@ impl Monitored {
         self.segment.set_cordoned(owner, false).await
     }
 
+    /// Creates a Service with the policy Local and an address by BGP, whose only pod is on `node`.
+    pub(crate) async fn expose_by_bgp(&self, name: &str, node: &str) -> Result<TestService> {
+        let local = json!({"spec": {"externalTrafficPolicy": "Local"}});
+        self.segment.expose_with(name, &[ROUTED_VIP.parse()?], &[node.to_owned()], &local).await
+    }
+
+    /// Kills each announcer in turn, and starts it again.
+    pub(crate) async fn restart_announcers(&mut self) -> Result<()> {
+        for node in ["n1", "n2"] {
+            self.segment.announcer(node)?.kill().await?;
+            start_announcer(&mut self.segment, node)?;
+        }
+        self.segment.settled().await
+    }
+
     /// Causes the faults of BGP, a fence, an address and a pool.
     pub(crate) async fn break_everything(&mut self) -> Result<()> {
         drop(self.router.take());
@@ -145,6 +163,12 @@ impl Monitored {
         }
         Ok(())
     }
+}
+
+fn start_announcer(segment: &mut BareSegment, node: &str) -> Result<()> {
+    let (own, peer) = (OURS.to_string(), format!("198.18.0.13:{THEIRS}"));
+    let bgp = [("bgp_enable", "true"), ("bgp_as", own.as_str()), ("bgp_peers", peer.as_str())];
+    segment.start_announcer(node, &bgp)
 }
 
 /// Writes the pods that the controllers of a cluster would make of manifests/, and that kubelets would run.

@@ -43,6 +43,10 @@ pub(crate) fn samples(exposition: &str, instance: &str) -> Scrape {
     samples.collect()
 }
 
+fn expression_test(query: &str, minute: usize, samples: &Value) -> Value {
+    json!({"expr": query, "eval_time": format!("{minute}m"), "exp_samples": samples})
+}
+
 /// Scrapes, each of which stands for some minutes.
 #[derive(Default)]
 pub(crate) struct Timeline(Vec<(usize, Scrape)>);
@@ -73,8 +77,32 @@ impl Timeline {
         has_data: bool,
     ) -> Result<()> {
         let samples = if has_data { json!([{"labels": "{}", "value": 1}]) } else { json!([]) };
-        let tests = queries.iter().map(|(_, query)| {
-            json!({"expr": format!("group({query})"), "eval_time": format!("{minute}m"), "exp_samples": samples})
+        let tests = queries
+            .iter()
+            .map(|(_, query)| expression_test(&format!("group({query})"), minute, &samples));
+        self.check(tests.collect()).await
+    }
+
+    /// Checks the labels of all series that `query` has in that minute; each has the value 1.
+    pub(crate) async fn check_series(
+        &self,
+        query: &str,
+        minute: usize,
+        labels: &[String],
+    ) -> Result<()> {
+        let samples: Vec<_> =
+            labels.iter().map(|labels| json!({"labels": labels, "value": 1})).collect();
+        self.check(vec![expression_test(query, minute, &json!(samples))]).await
+    }
+
+    /// Checks the only value of each query in that minute.
+    pub(crate) async fn check_values(
+        &self,
+        expected: &[(String, usize)],
+        minute: usize,
+    ) -> Result<()> {
+        let tests = expected.iter().map(|(query, value)| {
+            expression_test(query, minute, &json!([{"labels": "{}", "value": value}]))
         });
         self.check(tests.collect()).await
     }
