@@ -16,7 +16,7 @@ use crate::planner::{StatusUpdate, disputed};
 use std::collections::BTreeMap;
 use types::kubernetes::{NodeName, Service, ServiceKey};
 use types::ready::{Problem, Ready, occupied_message};
-use types::reason::Reason;
+use types::reason::{Impact, Reason};
 
 /// The condition that a Service should have.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -134,14 +134,14 @@ impl Evidence<'_> {
             .or_else(|| disputed::warning(eligible, state))
             .or_else(|| missing_right_warning(eligible.service, state))
             .or_else(|| subnet_warning(eligible, self.all))
-            .or_else(|| ignored_request_warnings(eligible).into_iter().next());
+            .or_else(|| ignored_request_warnings(eligible).into_iter().min_by_key(impact));
         // Warnings that only this node knows may pass in a moment, and must not delay `True`.
-        if warning.is_none()
-            && eligible.service.ready().is_some_and(Ready::is_true)
+        if eligible.service.ready().is_some_and(Ready::is_true)
             && let Some(reported) = self.warnings.get(&eligible.service.key)
-            && let Some(first) = reported.warnings.first()
+            && let Some(worst) = reported.warnings.iter().min_by_key(|warning| impact(warning))
+            && warning.as_ref().is_none_or(|shown| would_hide_alert(shown, worst))
         {
-            let ready = Some(Ready::WithWarning(first.to_problem()));
+            let ready = Some(Ready::WithWarning(worst.to_problem()));
             return Some(Verdict { ready, urgency: Urgency::IfItLasts });
         }
         Some(Verdict::immediate(match warning {
@@ -198,6 +198,15 @@ impl Evidence<'_> {
             matches!(warning, ServiceWarning::NoAddress(_) | ServiceWarning::NotAnnounced(_))
         })
     }
+}
+
+fn impact(warning: &ServiceWarning) -> Impact {
+    Impact::of(warning.reason())
+}
+
+/// The condition has one reason, and the alerts follow it. So a harmless warning gives way to one that alerts.
+fn would_hide_alert(shown: &ServiceWarning, other: &ServiceWarning) -> bool {
+    impact(shown) == Impact::Harmless && impact(other) != Impact::Harmless
 }
 
 /// Its Event comes from the queue of patches, and also names the other program.

@@ -1,7 +1,7 @@
 //! The condition `kube-vip.io/Ready`: who writes it, when, and that it costs a healthy Service no write.
 
 use super::bgp::config_for_all_nodes;
-use super::one_service::{Fixture, eth0, owned};
+use super::one_service::{Fixture, eth0, installed, owned};
 use super::*;
 use crate::bgp::route_delivery::{Delivery, SessionResult};
 use crate::model::bgp_peer::PeerName;
@@ -9,8 +9,10 @@ use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress};
 use crate::model::state::ownership::OwnershipEvent;
 use crate::planner::features::FeatureEvent;
+use crate::port_mapping::record::{self, MappingKey, Outcome};
 use types::address::Family;
-use types::kubernetes::{Node, NodeHealth};
+use types::kubernetes::{Node, NodeHealth, VlanRequest};
+use types::port_mapping::PortMappingOptions;
 use types::ready::{Problem, Ready};
 use types::reason::Reason;
 
@@ -153,6 +155,34 @@ fn deprecated_prefix_is_a_warning_for_as_long_as_it_lasts() {
 
     fixture.input([own_address(false)]);
     assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, ""))));
+}
+
+#[test]
+fn harmless_warning_does_not_hide_one_for_which_clients_fail() {
+    let mut fixture = Fixture::new(Config { port_mapping: true, ..config() }, service("web", VIP));
+    fixture.input([endpoint(&fixture.web.clone()), owned(1, &[VIP]), installed(VIP)]);
+    fixture.run(1);
+    fixture.edit(|web| web.options.misspelt_annotation = Some("did you mean".into()));
+    let vlan = VlanRequest { annotation: "eth0.7".to_owned(), ..VlanRequest::default() };
+    fixture.edit(|web| web.options.vlan = Some(Box::new(vlan)));
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, "FeatureUnsupported"))));
+    fixture.edit(|web| web.options.vlan = None);
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, "UnknownAnnotation"))));
+
+    // Only the owner knows this one.
+    let key = MappingKey::parse(&format!("{VIP}:80/TCP")).unwrap();
+    let options = PortMappingOptions { requested: true, ..PortMappingOptions::default() };
+    fixture.edit(|web| {
+        web.ports = vec![key.port];
+        web.options.port_mapping = Some(Box::new(options));
+    });
+    fixture.run(60);
+    let failed = Outcome { problem: Some(record::Problem::NoPublicAddress), ..Outcome::default() };
+    fixture.input([Event::Feature(FeatureEvent::PortMapping([(key, failed)].into()))]);
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, "PortMappingFailed"))));
+    assert_eq!(fixture.run(3_600), 0);
+    fixture.input([Event::Feature(FeatureEvent::PortMapping([].into()))]);
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, "UnknownAnnotation"))));
 }
 
 #[test]
