@@ -56,3 +56,33 @@ impl RoutedScope {
         addresses
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Environment, parse_config};
+    use announcer_core::bgp::routes::Routes;
+    use std::sync::Arc;
+
+    #[test]
+    fn control_plane_address_is_listed_while_it_has_a_route_and_no_election() {
+        let env = Environment { host_name: "n1".to_owned(), ..Environment::default() };
+        let arguments = ["--arp", "--controlplane", "--address=192.0.2.7"].map(str::to_owned);
+        let mut config = parse_config(&arguments, &env).unwrap().planner;
+        let vip: Vip = "192.0.2.7".parse().unwrap();
+        let state = State { control_plane: Some([vip].into()), ..State::default() };
+        for (prefix, has_election, is_listed) in [
+            ("192.0.2.7/32", false, true),
+            ("192.0.2.0/24", false, true),
+            ("192.0.2.8/32", false, false),
+            ("192.0.2.7/32", true, false),
+        ] {
+            config.control_plane.as_mut().unwrap().leader_election = has_election;
+            let routes = Routes::from([(prefix.parse().unwrap(), Arc::default())]);
+            let plan = Plan { routes: Arc::new(routes), ..Plan::default() };
+            let scope = RoutedScope::of_plan(&plan, &state, &config);
+            assert_eq!(scope.control_plane.contains(&vip), is_listed, "{prefix} {has_election}");
+            assert!(!scope.lists_services);
+        }
+    }
+}
