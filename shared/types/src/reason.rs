@@ -186,6 +186,7 @@ impl Impact {
             | Reason::NoAddress
             | Reason::NotAnnounced
             | Reason::AddressConflict
+            | Reason::PrefixDeprecated
             | Reason::EgressUnavailable
             | Reason::EgressNetworkUnknown
             | Reason::EgressPortsExhausted
@@ -223,6 +224,7 @@ impl Impact {
             | Reason::OwnerLost
             | Reason::NotInStatus
             | Reason::NoHellos
+            | Reason::NoDefaultRoute
             | Reason::ConnectionRefused
             | Reason::AddressAllocated
             | Reason::AddressMoved
