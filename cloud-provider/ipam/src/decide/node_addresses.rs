@@ -48,7 +48,7 @@ pub(crate) fn node_status(ipam: &IpamState, service: &Service) -> Option<NodeSta
         return Some(unchanged());
     };
     let (vips, ready) = match addresses_to_list(ipam, service, name, nodes) {
-        Err(Obstacle::NoPods(vips)) => (vips, Some(no_endpoints())),
+        Err(Obstacle::NoPods(vips, ready)) => (vips, Some(ready)),
         Ok(vips) => (vips, Some(Ready::OnNodes)),
         Err(Obstacle::NotKnownYet) => return Some(unchanged()),
         Err(Obstacle::Problem(ready)) => (present_vips(service).collect(), Some(ready)),
@@ -104,7 +104,9 @@ fn addresses_to_list(
         };
         if !candidates.iter().any(|node| with_pods.contains(node.name)) {
             candidates.retain(|node| node.is_listed);
-            return Err(Obstacle::NoPods(addresses_of(candidates, service)));
+            // No alert follows `NoEndpoints`, because a Service may be scaled to zero.
+            let ready = if with_pods.is_empty() { no_endpoints() } else { pods_elsewhere(name) };
+            return Err(Obstacle::NoPods(addresses_of(candidates, service), ready));
         }
         candidates.retain(|node| with_pods.contains(node.name));
     }
@@ -155,7 +157,7 @@ fn is_vip(ipam: &IpamState, vip: Vip) -> bool {
 enum Obstacle {
     NotKnownYet,
     /// No node has a pod, as in a rollout. These addresses stay, as a VIP does, so that DNS keeps them.
-    NoPods(Vec<Vip>),
+    NoPods(Vec<Vip>, Ready),
     /// A mistake in the pool or the role, which takes no address away.
     Problem(Ready),
 }
@@ -183,6 +185,14 @@ fn no_endpoints() -> Ready {
         "no ready node of its pool has a ready pod of this Service, which externalTrafficPolicy Local \
          needs: check its pods and its selector",
     )
+}
+
+fn pods_elsewhere(pool: &str) -> Ready {
+    let message = format!(
+        "its pods run on no ready node of {NAMED_POOL_PREFIX}{pool}, which externalTrafficPolicy Local needs: \
+         move the pods, or correct the field nodes of the pool"
+    );
+    Ready::from_provider(Reason::NoNodes, &message)
 }
 
 fn no_nodes(pool: &str) -> Ready {

@@ -190,6 +190,20 @@ fn policy_local_lists_only_nodes_with_a_ready_pod() {
 }
 
 #[test]
+fn pods_outside_the_pool_are_not_reported_as_missing_pods() {
+    let mut fixture = Fixture::new(&[POOL]);
+    let web = fixture.serve(Service { traffic_policy: TrafficPolicy::Local, ..on_port("web", 80) });
+    fixture.set_pods(&web, &["n2"]);
+    fixture.set_pods(&web, &["node-of-no-pool"]);
+    assert_eq!(
+        (fixture.status(&web).as_str(), fixture.problem(&web)),
+        ("10.9.0.2", Some("NoNodes"))
+    );
+    fixture.set_pods(&web, &["n3"]);
+    assert_eq!((fixture.status(&web).as_str(), fixture.problem(&web)), ("10.9.0.3", None));
+}
+
+#[test]
 fn new_nodes_displace_none_from_a_full_list() {
     let mut fixture = Fixture::new(&[POOL]);
     (30..60).for_each(|number| fixture.add_node(number));
