@@ -9,7 +9,7 @@ use crate::planner::ownerless::has_stopped;
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::service_status::is_fully_announced;
 use crate::planner::service_warnings::{
-    ignored_request_warnings, missing_right_warning, not_announced_warning, subnet_warning,
+    ignored_request_warnings, missing_right_warning, not_announced_warning, subnet_warnings,
 };
 use crate::planner::state::PlannerState;
 use crate::planner::{StatusUpdate, disputed};
@@ -130,16 +130,23 @@ impl Evidence<'_> {
         if eligible.has_owner() && !is_fully_announced(eligible, state) {
             return None;
         }
-        let warning = undone_warning(eligible.service, state)
-            .or_else(|| disputed::warning(eligible, state))
-            .or_else(|| missing_right_warning(eligible.service, state))
-            .or_else(|| subnet_warning(eligible, self.all))
-            .or_else(|| ignored_request_warnings(eligible).into_iter().min_by_key(impact));
+        let mut known: Vec<ServiceWarning> = Vec::new();
+        known.extend(undone_warning(eligible.service, state));
+        known.extend(disputed::warning(eligible, state));
+        known.extend(missing_right_warning(eligible.service, state));
+        known.extend(subnet_warnings(eligible, self.all));
+        let mut ignored = ignored_request_warnings(eligible);
+        ignored.sort_by_key(impact);
+        known.extend(ignored);
+        // The first is written at once: the cloud provider has to see `OutsideSubnets` of a new address.
+        let warning = known.first();
+        // The condition has one reason, and the alerts follow it, so the worst one replaces that.
         // Warnings that only this node knows may pass in a moment, and must not delay `True`.
+        let reported = self.warnings.get(&eligible.service.key);
+        let all = known.iter().chain(reported.into_iter().flat_map(|it| &it.warnings));
         if eligible.service.ready().is_some_and(Ready::is_true)
-            && let Some(reported) = self.warnings.get(&eligible.service.key)
-            && let Some(worst) = reported.warnings.iter().min_by_key(|warning| impact(warning))
-            && warning.as_ref().is_none_or(|shown| would_hide_alert(shown, worst))
+            && let Some(worst) = all.min_by_key(|warning| impact(warning))
+            && warning.is_none_or(|first| impact(worst) < impact(first))
         {
             let ready = Some(Ready::WithWarning(worst.to_problem()));
             return Some(Verdict { ready, urgency: Urgency::IfItLasts });
@@ -202,11 +209,6 @@ impl Evidence<'_> {
 
 fn impact(warning: &ServiceWarning) -> Impact {
     Impact::of(warning.reason())
-}
-
-/// The condition has one reason, and the alerts follow it. So a harmless warning gives way to one that alerts.
-fn would_hide_alert(shown: &ServiceWarning, other: &ServiceWarning) -> bool {
-    impact(shown) == Impact::Harmless && impact(other) != Impact::Harmless
 }
 
 /// Its Event comes from the queue of patches, and also names the other program.

@@ -123,7 +123,6 @@ pub(super) fn warnings(
                 .filter(|_| is_responsible)
                 .map(ServiceWarning::NotAnnounced),
             is_responsible.then(|| features.missing_route(eligible, state, config)).flatten(),
-            is_owner.then(|| subnet_warning(eligible, planner_state)).flatten(),
             (unknown_node && needs_node).then(|| ServiceWarning::NodeUnknown(config.node.clone())),
         ];
         add(
@@ -133,6 +132,9 @@ pub(super) fn warnings(
                 .flatten()
                 .chain(eligible.contribution.local_warnings.iter().cloned()),
         );
+        if is_owner {
+            add(eligible.service, &mut subnet_warnings(eligible, planner_state).into_iter());
+        }
     }
     all
 }
@@ -238,13 +240,15 @@ pub(super) fn vips_outside_subnets(
     eligible.vips().filter(is_outside).collect()
 }
 
-/// Returns the warning for an address that is not in a working prefix of its link. It is for the
-/// owner: other nodes may lack the interface.
-pub(super) fn subnet_warning(
+/// Returns the warnings for addresses that are not in a working prefix of their link. They are for
+/// the owner: other nodes may lack the interface.
+pub(super) fn subnet_warnings(
     eligible: &EligibleService<'_>,
     all: &PlannerState,
-) -> Option<ServiceWarning> {
-    outside_subnets_warning(eligible, all).or_else(|| deprecated_prefix_warning(eligible, all))
+) -> Vec<ServiceWarning> {
+    let warnings =
+        [outside_subnets_warning(eligible, all), deprecated_prefix_warning(eligible, all)];
+    warnings.into_iter().flatten().collect()
 }
 
 /// This has a reason of its own, because the cloud provider replaces some addresses on

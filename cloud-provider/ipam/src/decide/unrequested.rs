@@ -24,7 +24,7 @@ use types::placement::place;
 use types::placement::settings::Modes;
 use types::pools::Pools;
 use types::ready::{Problem, Ready};
-use types::reason::Reason;
+use types::reason::{Impact, Reason};
 use types::status_conditions::AddressFinding;
 
 /// Whether addresses can work. Of several verdicts the later variant counts.
@@ -358,10 +358,8 @@ fn verdict_of_nodes(service: &Service, vip: Vip) -> Verdict {
         (Some(Reason::AddressTaken), false) => {
             Verdict::Fails(format!("the nodes refuse it ({})", Reason::AddressTaken))
         }
-        // The condition shows only one reason, and each of these three would hide `OutsideSubnets`.
-        (Some(Reason::UpdateUndone | Reason::MissingRights | Reason::AddressConflict), _) => {
-            Verdict::Unknown
-        }
+        // The condition shows only one reason, and a worse one hides `OutsideSubnets`.
+        (Some(reason), _) if Impact::of(reason) == Impact::ClientsFail => Verdict::Unknown,
         (_, true) if ready.is_true() => Verdict::Works,
         _ => Verdict::Unknown,
     }

@@ -186,6 +186,18 @@ fn harmless_warning_does_not_hide_one_for_which_clients_fail() {
 }
 
 #[test]
+fn outside_subnets_is_written_first_and_then_gives_way_to_a_warning_for_which_clients_fail() {
+    let mut web = service("web", "198.51.100.1");
+    let vlan = VlanRequest { annotation: "eth0.7".to_owned(), ..VlanRequest::default() };
+    web.options.vlan = Some(Box::new(vlan));
+    let mut fixture = Fixture::announced(web);
+    assert_eq!((fixture.writes, fixture.condition()), (1, Some((true, "OutsideSubnets"))));
+    assert_eq!((fixture.run(3_600), fixture.condition()), (1, Some((true, "FeatureUnsupported"))));
+    fixture.edit(|web| web.options.vlan = None);
+    assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, "OutsideSubnets"))));
+}
+
+#[test]
 fn it_is_removed_from_a_service_that_is_no_longer_served_but_not_from_another_class() {
     let after = |edit: fn(&mut Service)| {
         let mut fixture = Fixture::announced(service("web", VIP));
