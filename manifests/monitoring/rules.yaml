@@ -83,9 +83,9 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: "Connections of Service {{ $labels.service_namespace }}/{{ $labels.service_name }} fail: {{ $labels.reason }}"
+      summary: "Connections of Service {{ $labels.service_namespace }}/{{ $labels.service_name }} may fail: {{ $labels.reason }}"
       description: >-
-        Some or all of its connections fail. "kubectl vip explain {{ $labels.service_namespace }}/{{ $labels.service_name }}" says
+        For this reason clients usually fail. "kubectl vip explain {{ $labels.service_namespace }}/{{ $labels.service_name }}" says
         why, and what to do. At most 100 Services alert; "kubectl vip status" lists all.
   - alert: KubeVipServiceOutsideSubnets
     expr: >-

@@ -61,8 +61,8 @@ async fn panels_have_data_and_faults_raise_alerts() -> Result<()> {
         "Node n2 has no fence on eth0",
         "Node n1 has no BGP session with 198.18.0.13:179",
         "Node n2 has no BGP session with 198.18.0.13:179",
-        "Connections of Service default/late fail: Exhausted",
-        "Connections of Service default/taken fail: AddressConflict",
+        "Connections of Service default/late may fail: Exhausted",
+        "Connections of Service default/taken may fail: AddressConflict",
         "Services that are refused an address (Exhausted): 1",
     ];
     wait::answer("an alert for each fault", SOON, || async {
@@ -116,7 +116,8 @@ async fn await_problems(monitored: &Monitored, reasons: &[&str], alerts: &[&str]
 }
 
 #[tokio::test]
-async fn service_alerts_while_no_node_announces_it_and_not_after_harmless_events() -> Result<()> {
+async fn service_alerts_while_no_node_announces_it_and_has_no_problem_once_harmless_events_are_over()
+-> Result<()> {
     let mut monitored = Monitored::start().await?;
     let ingress = monitored.expose_by_bgp("ingress", "n2").await?;
     let addresses = format!("({}) == 2", files::panel_query("Addresses")?);
@@ -132,7 +133,7 @@ async fn service_alerts_while_no_node_announces_it_and_not_after_harmless_events
 
     // Its only pod moves to the node without kube-vip.
     monitored.segment.set_endpoints("ingress", &["n3".to_owned()]).await?;
-    let alert = "Connections of Service default/ingress fail: NotAnnounced";
+    let alert = "Connections of Service default/ingress may fail: NotAnnounced";
     await_problems(&monitored, &["NotAnnounced"], &[alert]).await?;
     monitored.segment.set_endpoints("ingress", &[]).await?;
     await_problems(&monitored, &["NoEndpoints"], &[]).await?;

@@ -120,8 +120,13 @@ impl Monitored {
 
     /// Cordons the owner of the address, and waits until Prometheus has seen the next one.
     pub(crate) async fn move_the_address(&self) -> Result<()> {
-        let owners = self.owners().await?;
-        let [owner] = owners.as_slice() else { anyhow::bail!("{owners:?} own {VIP}") };
+        // A scrape that times out leaves a node out.
+        let owner = &wait::answer("one owner", SOON, || async {
+            let owners = self.owners().await?;
+            let [owner] = owners.as_slice() else { anyhow::bail!("{owners:?} own {VIP}") };
+            Ok(owner.clone())
+        })
+        .await?;
         self.segment.set_cordoned(owner, true).await?;
         wait::answer("the next owner", SOON, || async {
             let owners = self.owners().await?;

@@ -157,8 +157,11 @@ pub(super) fn check_ipv6_default_route(
     };
     let finding = Finding::warning(
         "defaultRoute",
-        "this node has no IPv6 default route",
-        format!("clients behind a router get no answer from {}", short_list(&vips)),
+        "this node has no IPv6 default route in its main routing table",
+        format!(
+            "clients behind a router get no answer from {}, unless another route leads to them",
+            short_list(&vips)
+        ),
         remedy,
     );
     Some(finding.about(&vips))
