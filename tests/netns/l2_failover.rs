@@ -23,6 +23,7 @@ mod long_running;
 mod lost_nodes;
 mod node_addresses;
 mod observability;
+mod old_prefix;
 mod pauses;
 mod pending;
 mod pool_edits;

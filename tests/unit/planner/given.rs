@@ -118,20 +118,23 @@ struct LinkFact {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SubnetsFact {
-    nodes: BTreeMap<NodeName, IpNet>,
+    /// The subnets of each node, separated by spaces.
+    nodes: BTreeMap<NodeName, String>,
     #[serde(default)]
     expired: BTreeSet<IpNet>,
 }
 
-fn subnets_event(SubnetsFact { nodes, expired }: SubnetsFact) -> Event {
+fn subnets_event(SubnetsFact { nodes, expired }: SubnetsFact) -> Result<Event> {
     let eth0 = InterfaceName("eth0".to_owned());
-    let live = nodes.values().copied().filter(|subnet| !expired.contains(subnet)).collect();
+    let mut live = BTreeSet::new();
     let mut by_node = BTreeMap::new();
-    for (node, subnet) in nodes {
-        let subnets = vec![(eth0.clone(), subnet)];
+    for (node, text) in nodes {
+        let subnets: BTreeSet<IpNet> = text.split(' ').map(str::parse).collect::<Result<_, _>>()?;
+        live.extend(subnets.difference(&expired).copied());
+        let subnets = subnets.into_iter().map(|subnet| (eth0.clone(), subnet)).collect();
         by_node.insert(node, Arc::new(NodeSubnets { default: Some(eth0.clone()), subnets }));
     }
-    Event::Cluster(ClusterEvent::SubnetsChanged(KnownSubnets::new(by_node, live)))
+    Ok(Event::Cluster(ClusterEvent::SubnetsChanged(KnownSubnets::new(by_node, live))))
 }
 
 fn assignment(state: String) -> Assignment {
@@ -354,7 +357,7 @@ impl<'a> Given<'a> {
             }
             Fact::Heard(nodes) => heard_on_eth0(nodes),
             Fact::HeardOn(nodes) => Event::Cluster(ClusterEvent::HeardNodesChanged(nodes)),
-            Fact::Subnets(subnets) => subnets_event(subnets),
+            Fact::Subnets(subnets) => subnets_event(subnets)?,
             Fact::Probed(results) => Event::Ownership(OwnershipEvent::AddressesProbed(results)),
             Fact::Conflict(vip) => Event::Ownership(OwnershipEvent::AddressConflictConfirmed(vip)),
             Fact::Pools(data) => Event::Cluster(ClusterEvent::PoolsChanged(data)),

@@ -55,7 +55,7 @@ impl fmt::Display for Condition {
 }
 
 impl Candidates {
-    /// Finds the candidates for addresses with this `announcement`, in a `subnet` that only some nodes have. This node would
+    /// Finds the candidates for addresses with this `announcement`, that need a `subnet`. This node would
     /// announce them on `interface`.
     pub fn new(
         announcement: &Announcement,
@@ -99,6 +99,11 @@ impl Candidates {
     /// Returns whether `node` is a candidate.
     pub fn contains(&self, node: &NodeName) -> bool {
         self.nodes.health_of(node).is_some()
+    }
+
+    /// Returns whether a candidate needs a subnet. It does not if kube-vip is gone from that subnet.
+    pub fn need_subnet(&self) -> bool {
+        self.conditions.iter().any(|(condition, _)| matches!(condition, Condition::Subnet(_)))
     }
 
     /// Returns those of `nodes` that are candidates.
@@ -189,20 +194,13 @@ fn nodes_in_subnet(
     let cluster = &state.cluster;
     let once_heard = cluster.once_heard_nodes();
     let nodes = cluster.subnets.nodes_in(subnet, scope);
-    // On this segment, hellos show a stopped process sooner than its Lease does. Silence on another network does not:
-    // that may be one cable, or a pool that was removed.
-    let is_neighbor = |node: &NodeName| match interface {
-        Some(name) => cluster.was_heard_on(node, name),
-        // This node can take nothing, and must not report the address as unannounced when another one has taken it.
-        None => once_heard.contains_key(node),
-    };
-    let is_on_this_segment = nodes.iter().any(|node| is_neighbor(node));
+    let is_on_this_segment = nodes.iter().any(|node| is_neighbor(node, interface, state));
     let are_all_silent = nodes.iter().all(|node| {
         if **node == config.node || cluster.is_heard(node) {
             return false;
         }
         // The Lease of a removed node can outlast its Node, and must not delay a failover.
-        is_neighbor(node) || (is_on_this_segment && cluster.is_unknown_node(node))
+        is_neighbor(node, interface, state) || (is_on_this_segment && cluster.is_unknown_node(node))
     });
     if are_all_silent || !cluster.subnets.is_live(subnet, scope) {
         return None;
@@ -210,6 +208,18 @@ fn nodes_in_subnet(
     // A neighbor of an older version publishes nothing, and takes itself for a candidate.
     let unknown = once_heard.keys().filter(|node| !cluster.subnets.has_published(node));
     Some(nodes.into_iter().chain(unknown).cloned().collect())
+}
+
+/// Returns whether `node` was heard on `interface`, on which this node would announce an address.
+///
+/// On this segment, hellos show a stopped process sooner than its Lease does. Silence on another network does not: that may be
+/// one cable, or a pool that was removed.
+pub fn is_neighbor(node: &NodeName, interface: Option<&InterfaceName>, state: &State) -> bool {
+    match interface {
+        Some(name) => state.cluster.was_heard_on(node, name),
+        // This node can take nothing, and must not report the address as unannounced when another one has taken it.
+        None => state.cluster.once_heard_nodes().contains_key(node),
+    }
 }
 
 /// Returns whether the `nodes` of a pool or peer include this node; `None` while its Node is unknown. No selectors mean all nodes.

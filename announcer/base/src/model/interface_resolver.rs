@@ -29,7 +29,7 @@ pub enum InterfaceChoice {
     Subnet(IpNet),
     /// The interface of a pool with announcement fields. The inner selection counts as far as the pool leaves the interface open.
     Pool(Arc<AnnouncedPool>, Box<Self>),
-    /// The inner selection, for addresses in a subnet that only some nodes have on these interfaces.
+    /// The inner selection, for addresses that only nodes with this subnet on these interfaces may announce.
     InSubnet(Box<Self>, IpNet, SubnetScope),
 }
 
@@ -147,11 +147,23 @@ impl<'a> InterfaceResolver<'a> {
         let scope = self.subnet_scope(announcement, annotation, &choice);
         for vip in vips {
             if let Some(subnet) = known.subnet_of_some_nodes(*vip, &scope) {
-                let inner = self.requested_interface(announcement, annotation, &[*vip]);
-                return InterfaceChoice::InSubnet(Box::new(inner), subnet, scope);
+                return self.choice_in_subnet(announcement, annotation, *vip, subnet, scope);
             }
         }
         choice
+    }
+
+    /// Returns the selection for addresses that follow `vip` to the nodes that have its `subnet`.
+    pub fn choice_in_subnet(
+        &self,
+        announcement: &Announcement,
+        annotation: Option<&str>,
+        vip: Vip,
+        subnet: IpNet,
+        scope: SubnetScope,
+    ) -> InterfaceChoice {
+        let inner = self.requested_interface(announcement, annotation, &[vip]);
+        InterfaceChoice::InSubnet(Box::new(inner), subnet, scope)
     }
 
     /// Returns the interfaces that other nodes would use where this one has made `choice`.
@@ -382,7 +394,8 @@ impl<'a> InterfaceResolver<'a> {
     }
 }
 
-const fn is_by_subnet(pool: &AnnouncedPool) -> bool {
+/// Returns whether `pool` has `interface: auto`.
+pub const fn is_by_subnet(pool: &AnnouncedPool) -> bool {
     matches!(pool.announcement.interface, Some(PoolInterface::Auto))
 }
 

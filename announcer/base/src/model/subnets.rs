@@ -23,7 +23,13 @@ impl NodeSubnets {
         self.subnets.iter().any(|(_, known)| *known == subnet)
     }
 
-    fn in_scope(&self, scope: &SubnetScope) -> impl Iterator<Item = IpNet> {
+    /// Returns whether an interface in `scope` has `subnet`, or a larger one that contains it.
+    pub fn covers(&self, subnet: IpNet, scope: &SubnetScope) -> bool {
+        self.in_scope(scope).any(|own| own.contains(&subnet))
+    }
+
+    /// Returns the subnets of the interfaces in `scope`.
+    pub fn in_scope(&self, scope: &SubnetScope) -> impl Iterator<Item = IpNet> {
         let is_in_scope = move |interface: &InterfaceName| match scope {
             SubnetScope::Default => self.default.as_ref() == Some(interface),
             SubnetScope::Named(names) => names.contains(interface),
@@ -79,13 +85,22 @@ impl KnownSubnets {
         self.by_node.contains_key(node)
     }
 
+    /// Returns what `node` has published.
+    pub fn of_node(&self, node: &NodeName) -> Option<&NodeSubnets> {
+        self.by_node.get(node).map(Arc::as_ref)
+    }
+
+    /// Returns the smallest subnet of `vip` that any node has.
+    pub fn smallest_subnet(&self, vip: Vip, scope: &SubnetScope) -> Option<IpNet> {
+        with_supernets(IpNet::from(vip.ip())).find(|subnet| self.is_on_any_node(*subnet, scope))
+    }
+
     /// Returns the smallest subnet of `vip` if some nodes have it and others do not. Groups are named after it, so it does not
     /// depend on which nodes are alive.
     pub fn subnet_of_some_nodes(&self, vip: Vip, scope: &SubnetScope) -> Option<IpNet> {
-        let subnet = with_supernets(IpNet::from(vip.ip()))
-            .find(|subnet| self.is_on_any_node(*subnet, scope))?;
+        let subnet = self.smallest_subnet(vip, scope)?;
         // This runs for each address, so it builds no list of nodes.
-        if self.by_node.values().all(|node| node.in_scope(scope).any(|own| own.contains(&subnet))) {
+        if self.by_node.values().all(|node| node.covers(subnet, scope)) {
             return None;
         }
         Some(subnet)

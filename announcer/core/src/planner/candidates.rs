@@ -1,37 +1,68 @@
 //! Gives Services their candidates, and says why there is none.
 
+use crate::model::announcement::Announcement;
 use crate::model::candidates::Candidates;
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
-use crate::model::interface_resolver::InterfaceResolver;
+use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::state::State;
+use crate::model::subnets::SubnetScope;
 use crate::model::vip_groups::EligibleNodes;
+use ipnet::IpNet;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::kubernetes::NodeName;
 use types::text::short_list;
 
+/// The name of a pool, and the subnet that candidates need.
+type PoolAndSubnet = (Option<String>, Option<(IpNet, SubnetScope)>);
+
+/// Finds candidates once for each pool and subnet, because that takes a look at all nodes.
+pub(super) struct CandidateFinder<'a> {
+    known: BTreeMap<PoolAndSubnet, Arc<Candidates>>,
+    resolver: &'a InterfaceResolver<'a>,
+    state: &'a State,
+    config: &'a Config,
+}
+
+impl<'a> CandidateFinder<'a> {
+    pub(super) const fn new(
+        resolver: &'a InterfaceResolver<'a>,
+        state: &'a State,
+        config: &'a Config,
+    ) -> Self {
+        Self { known: BTreeMap::new(), resolver, state, config }
+    }
+
+    /// Returns the candidates for addresses with this `announcement` and `choice`.
+    pub(super) fn find(
+        &mut self,
+        announcement: &Announcement,
+        choice: &InterfaceChoice,
+    ) -> Arc<Candidates> {
+        let pool = announcement.pool.as_ref().map(|pool| pool.name.clone());
+        let subnet = choice.required_subnet();
+        let key = (pool, subnet.map(|(subnet, scope)| (subnet, scope.clone())));
+        let candidates = self.known.entry(key).or_insert_with(|| {
+            let interface = self.resolver.interface(choice).ok().map(|interface| &interface.name);
+            Arc::new(Candidates::new(announcement, subnet, interface, self.state, self.config))
+        });
+        Arc::clone(candidates)
+    }
+}
+
 /// Sets [`EligibleService::candidates`]. Services of one pool and subnet share them.
 pub(super) fn set_candidates(
     announced: &mut [EligibleService<'_>],
-    resolver: &InterfaceResolver<'_>,
-    state: &State,
-    config: &Config,
+    finder: &mut CandidateFinder<'_>,
 ) {
-    let mut known = BTreeMap::new();
     for eligible in announced {
         let announcement = &eligible.placement.announcement;
         let choice = &eligible.placement.group.0;
-        let subnet = choice.required_subnet();
-        let pool = announcement.pool.as_ref().map(|pool| &pool.name);
-        if (pool.is_none() && subnet.is_none()) || !announcement.is_announced() {
-            continue;
+        let has_condition = announcement.pool.is_some() || choice.required_subnet().is_some();
+        if has_condition && announcement.is_announced() {
+            eligible.candidates = Some(finder.find(announcement, choice));
         }
-        let candidates: &Arc<Candidates> = known.entry((pool, subnet)).or_insert_with(|| {
-            let interface = resolver.interface(choice).ok().map(|interface| &interface.name);
-            Arc::new(Candidates::new(announcement, subnet, interface, state, config))
-        });
-        eligible.candidates = Some(Arc::clone(candidates));
     }
 }
 

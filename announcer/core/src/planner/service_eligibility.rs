@@ -13,9 +13,10 @@ use crate::model::problems::{NotAnnouncedReason, ServiceWarning};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::admission::{HostAddresses, admitted_vips};
-use crate::planner::candidates;
+use crate::planner::candidates::{self, CandidateFinder};
 use crate::planner::sharing::{self, Requester};
 use crate::planner::state::PlannerState;
+use crate::planner::subnet_choice::SubnetChooser;
 use crate::planner::{proxy_wait, router_anycast, shared_routes};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -75,7 +76,9 @@ pub(super) fn classify_services<'a>(
             .push((requester.service, NotAnnouncedReason::AddressTaken(problem)));
         false
     });
-    let placements = sharing::placements(&requesters, resolver, config);
+    let mut finder = CandidateFinder::new(resolver, state, config);
+    let mut subnets = SubnetChooser::new(&mut finder, resolver, state, config);
+    let placements = sharing::placements(&requesters, &mut subnets, resolver, config);
     for (Requester { service, vips, nodes, .. }, placement) in
         requesters.into_iter().zip(placements)
     {
@@ -106,7 +109,7 @@ pub(super) fn classify_services<'a>(
             }
         }
     }
-    candidates::set_candidates(&mut classified.announced, resolver, state, config);
+    candidates::set_candidates(&mut classified.announced, &mut finder);
     classified.without_common_node =
         shared_routes::set_common_nodes(&mut classified.announced, resolver, state, config);
     candidates::restrict_routes(&mut classified.announced);

@@ -6,7 +6,7 @@ use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::needs::assess;
 use crate::model::problems::{NodeError, NotAnnouncedReason, without_remedy};
 use crate::model::vip_groups::EligibleNodes;
-use crate::planner::candidates::{no_candidate_reason, set_candidates};
+use crate::planner::candidates::{CandidateFinder, no_candidate_reason, set_candidates};
 use crate::planner::state::PlannerState;
 use crate::planner::{groups, service_eligibility};
 use crate::status::ServiceReport;
@@ -80,7 +80,8 @@ fn candidates(all: &PlannerState, config: &Config) -> Vec<CandidatesStatus> {
     let resolver = InterfaceResolver::new(state, config);
     let mut classified =
         service_eligibility::classify_services(state.cluster.services(), &resolver, all, config);
-    set_candidates(&mut classified.without_endpoints, &resolver, state, config);
+    let mut finder = CandidateFinder::new(&resolver, state, config);
+    set_candidates(&mut classified.without_endpoints, &mut finder);
     classified.announced.append(&mut classified.without_endpoints);
     candidates_statuses(&classified.announced, state)
 }

@@ -16,7 +16,7 @@ use crate::planner::groups::requested_lease;
 use crate::planner::service_eligibility::{ClassifiedServices, eligible_nodes};
 use crate::planner::state::PlannerState;
 use crate::planner::unannounced::ProbeRule;
-use crate::planner::{disputed, ownerless};
+use crate::planner::{disputed, missing_subnet, ownerless};
 use types::address::{Family, Vip};
 use types::annotations::{LOADBALANCER_IPS, SERVICE_INTERFACE};
 use types::kubernetes::Service;
@@ -123,6 +123,7 @@ pub(super) fn warnings(
                 .filter(|_| is_responsible)
                 .map(ServiceWarning::NotAnnounced),
             is_responsible.then(|| features.missing_route(eligible, state, config)).flatten(),
+            is_owner.then(|| missing_subnet::warning(eligible, state, config)).flatten(),
             (unknown_node && needs_node).then(|| ServiceWarning::NodeUnknown(config.node.clone())),
         ];
         add(

@@ -9,6 +9,7 @@ use crate::model::vip_groups::EligibleNodes;
 use crate::planner::control_plane_services::is_control_plane_address;
 use crate::planner::groups::{default_group_key, requested_lease};
 use crate::planner::state::PlannerState;
+use crate::planner::subnet_choice::{SubnetChooser, SubnetRequest};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -279,6 +280,17 @@ impl<'a, 'b> Unit<'a, 'b> {
         (!has_group, !has_address, self.leader.service.created, self.leader.key())
     }
 
+    /// Returns what decides the subnet of its owner.
+    fn subnet_request<'r>(&'r self, announcement: &'r Announcement) -> SubnetRequest<'r> {
+        let members = self.members.iter().map(|member| (&member.vips[..], member.nodes.as_ref()));
+        SubnetRequest {
+            announcement,
+            interface: self.requested_interface(),
+            leader_vips: &self.leader.vips,
+            members: members.collect(),
+        }
+    }
+
     /// Returns the interface that it asks for.
     fn requested_interface(&self) -> Option<&'a str> {
         let annotated = self.leader.service.interface.as_deref();
@@ -312,12 +324,13 @@ struct Sharing<'a, 'b> {
 /// Returns the placement of each of `requesters`, or why it has none.
 pub(super) fn placements(
     requesters: &[Requester<'_>],
+    subnets: &mut SubnetChooser<'_, '_>,
     resolver: &InterfaceResolver<'_>,
     config: &Config,
 ) -> Vec<Result<Placement, NodeProblem>> {
     let mut sharing = Sharing::new(requesters);
     let units = sharing.units(requesters);
-    let mut groups = sharing.groups_by_unit(&units, resolver, config);
+    let mut groups = sharing.groups_by_unit(&units, subnets, config);
     sharing.follow_hosts(&units, &mut groups);
     requesters
         .iter()
@@ -392,7 +405,7 @@ impl<'a, 'b> Sharing<'a, 'b> {
     fn groups_by_unit(
         &self,
         units: &Units<'a, 'b>,
-        resolver: &InterfaceResolver<'_>,
+        subnets: &mut SubnetChooser<'_, '_>,
         config: &Config,
     ) -> BTreeMap<&'a ServiceKey, UnitGroup> {
         let dns_holders = dns_group_holders(units, config);
@@ -404,11 +417,7 @@ impl<'a, 'b> Sharing<'a, 'b> {
                 groups.insert(*key, UnitGroup { key: default_group_key(config), announcement });
                 continue;
             }
-            let interface = resolver.choice_for_group(
-                &announcement,
-                unit.requested_interface(),
-                &unit.leader.vips,
-            );
+            let interface = subnets.choose(&unit.subnet_request(&announcement));
             let identity = if unit.moves_alone(config) {
                 self.own_identity(unit, &dns_holders)
             } else {
