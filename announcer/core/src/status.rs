@@ -30,6 +30,8 @@ pub struct ServiceReport {
     pub routed: Vec<RoutedAddressStatus>,
     /// Pools and candidates of addresses.
     pub candidates: Vec<CandidatesStatus>,
+    /// By interface, the nodes that are known to be on another segment.
+    pub remote_nodes: BTreeMap<String, BTreeSet<String>>,
     /// DHCP leases.
     pub dhcp_leases: Vec<DhcpLeaseStatus>,
     /// The failed checks of this node. Each has a note, too.
@@ -100,6 +102,7 @@ pub fn node_status(
         routed: context.services.routed,
         kept_connections: kept.collect(),
         candidates: context.services.candidates,
+        remote_nodes: context.services.remote_nodes,
         dhcp_leases: context.services.dhcp_leases,
         dsr: Vec::new(),
         egress: Vec::new(),

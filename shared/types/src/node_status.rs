@@ -15,6 +15,7 @@ use features::{
 };
 use problem::{NodeProblem, ServiceCause};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -46,6 +47,9 @@ pub struct Status {
     /// Addresses of named pools and of subnets that only some nodes have, with their candidates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub candidates: Vec<CandidatesStatus>,
+    /// By interface, the nodes whose subnets show that they are on another segment. Missing before 0.8.0.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub remote_nodes: BTreeMap<String, BTreeSet<String>>,
     /// Connections that are still served through former owners of their VIPs.
     #[serde(default)]
     pub kept_connections: Vec<KeptConnections>,

@@ -1,5 +1,6 @@
 //! The address of a Service in a subnet that some nodes lack, or all.
 
+use super::summary::await_summary;
 use crate::dhcp::fixture::shell;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Node;
@@ -101,6 +102,33 @@ async fn each_address_stays_on_the_nodes_of_its_subnet() -> Result<()> {
     let neighbor = if owner == "n2" { "n3" } else { "n2" };
     only_owner(&segment, second_vip, &[neighbor]).await?;
     only_owner(&segment, first_vip, &["n1"]).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn hellos_of_remote_nodes_are_not_missed_where_node_addresses_are_on_a_tunnel() -> Result<()>
+{
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
+    add_second_segment(&segment).await?;
+    let nodes: Api<Node> = Api::all(segment.api.client.clone());
+    for (node, number) in segment.nodes().iter().zip(1..) {
+        let ip = format!("100.64.0.{number}");
+        shell(&segment, node, &format!("ip address add {ip}/32 dev lo")).await?;
+        let status = json!({"status": {"addresses": [{"type": "InternalIP", "address": ip}]}});
+        nodes.patch_status(node, &PatchParams::default(), &Patch::Merge(status)).await?;
+    }
+    segment.start_announcers(&[])?;
+    wait::answer("n1 to know where the others are", LATER, || async {
+        let remote = segment.status_of("n1").await?.remote_nodes;
+        ensure!(remote.get("eth0").is_some_and(|nodes| nodes.len() == 2), "{remote:?}");
+        Ok(())
+    })
+    .await?;
+    await_summary(&segment, |summary| summary.unheard_neighbors.is_empty()).await?;
+
+    // Now n2 seems to be on the segment of n1, and its hellos do not arrive.
+    shell(&segment, "n2", "ip address add 198.18.0.12/24 dev eth0").await?;
+    await_summary(&segment, |summary| summary.unheard_neighbors.iter().eq(["n2"])).await?;
     Ok(())
 }
 

@@ -3,8 +3,9 @@
 use crate::model::config::Config;
 use crate::model::interface::InterfaceName;
 use crate::model::state::State;
+use crate::model::subnets::SubnetScope;
 use ipnet::IpNet;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use types::kubernetes::Node;
 
 /// Label that kubeadm, k3s and others give to the Nodes of the control plane.
@@ -39,7 +40,48 @@ pub fn neighbors_on<'a>(
         nodes.retain(|node| node.addresses.is_empty() || is_on_link(node));
     }
 
+    nodes.retain(|node| !is_remote(node, interface, state, config));
     nodes
+}
+
+/// Returns the nodes that their published subnets show to be on another segment, for the interface for Services.
+pub fn remote_nodes(state: &State, config: &Config) -> BTreeMap<String, BTreeSet<String>> {
+    let mut by_interface: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    let own = state.cluster.subnets.of_node(&config.node);
+    let Some(interface) = own.and_then(|own| own.default.as_ref()) else { return by_interface };
+    for node in state.cluster.nodes() {
+        if is_remote(node, interface, state, config) {
+            by_interface.entry(interface.0.clone()).or_default().insert(node.name.0.clone());
+        }
+    }
+    by_interface
+}
+
+/// Returns whether the subnets that `node` has published show that it is not on the segment of `interface`. They tell that also
+/// where the addresses of the Nodes are on a tunnel.
+fn is_remote(node: &Node, interface: &InterfaceName, state: &State, config: &Config) -> bool {
+    let known = &state.cluster.subnets;
+    let (Some(own), Some(theirs)) = (known.of_node(&config.node), known.of_node(&node.name)) else {
+        return false;
+    };
+    // On a further interface, such as a VLAN, a neighbor needs no address.
+    if own.default.as_ref() != Some(interface) {
+        return false;
+    }
+    let own_subnets: Vec<IpNet> = own.in_scope(&SubnetScope::Default).collect();
+    // Some hosters give each node a /32, also on one segment.
+    if own_subnets.is_empty() && theirs.in_scope(&SubnetScope::Default).next().is_none() {
+        return false;
+    }
+    // Only our side is limited to one interface: all nodes may have the same subnet on a bridge such as docker0.
+    let is_in_own_subnet = own_subnets.iter().any(|subnet| {
+        theirs.in_scope(&SubnetScope::Any).any(|their| subnet.contains(&their))
+            || node.addresses.iter().any(|ip| subnet.contains(ip))
+    });
+    let has_our_subnet = state.network.other_addresses().iter().any(|address| {
+        address.interface == *interface && theirs.covers(address.ip.into(), &SubnetScope::Any)
+    });
+    !is_in_own_subnet && !has_our_subnet
 }
 
 /// Returns the neighbors of a node that needs hellos for Services, and hears none at all.

@@ -4,6 +4,7 @@ use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::needs::assess;
+use crate::model::neighbors::remote_nodes;
 use crate::model::problems::{NodeError, NotAnnouncedReason, without_remedy};
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::candidates::{CandidateFinder, no_candidate_reason, set_candidates};
@@ -43,6 +44,7 @@ pub(super) fn service_report(all: &PlannerState, config: &Config) -> ServiceRepo
         services: state.cluster.services().map(status).collect(),
         routed: routed_addresses(all, config),
         candidates: candidates(all, config),
+        remote_nodes: remote_nodes(state, config),
         notes: unknown_node.map(|error| error.to_string()).into_iter().collect(),
         ..ServiceReport::default()
     };

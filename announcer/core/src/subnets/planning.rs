@@ -3,7 +3,7 @@
 use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::interface::InterfaceName;
-use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
+use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver, is_by_subnet};
 use crate::model::reserved_addresses::NodeAddressKind;
 use crate::model::state::State;
 use crate::model::subnets::NodeSubnets;
@@ -58,8 +58,16 @@ pub fn plan_subnets(
     let own = own_subnets(state, config);
     let Some(node) = state.cluster.node(&config.node) else { return SubnetPlan::Off };
     let Some(node_ip) = node.addresses.first() else { return SubnetPlan::Off };
+    let may_have_remote_node = match subnet_of(*node_ip, &own) {
+        Some(subnet) => has_node_outside(subnet, state),
+        // On a tunnel, the addresses of Nodes do not tell whose hellos should arrive. That matters before the first Service, too.
+        None => {
+            !state.cluster.is_only_node(&config.node)
+                && Announcement::by_settings(config).prefers_own_subnet()
+        }
+    };
     let mut waits_for_others = false;
-    if subnet_of(*node_ip, &own).is_none_or(|subnet| !has_node_outside(subnet, state)) {
+    if !may_have_remote_node {
         // All nodes have the subnets of the Nodes' addresses. Any other subnet may be on some of them only.
         let of_other_family = node.addresses.iter().find(|ip| ip.is_ipv4() != node_ip.is_ipv4());
         let node_ips = std::iter::once(node_ip).chain(of_other_family);
@@ -119,12 +127,20 @@ fn addresses_outside(
         !subnets.iter().any(|subnet| subnet.contains(&vip.ip()))
             && Announcement::resolve(config, cluster.pools.of(*vip), false).prefers_own_subnet()
     };
+    let reported = cluster.services().flat_map(|service| cluster.reported_vips(service));
     // At the start the groups wait for this answer. Later the statuses will not do, because they depend on it.
     if !state.is_synced() {
-        let reported = cluster.services().flat_map(|service| cluster.reported_vips(service));
         return reported.filter(is_outside).collect();
     }
     let all = groups.values().flat_map(|on_interface| on_interface.values());
     let of_services = all.filter(|group| group.role == Role::Services);
-    of_services.flat_map(|group| group.l2_vips()).copied().filter(is_outside).collect()
+    let mut outside: Vec<Vip> =
+        of_services.flat_map(|group| group.l2_vips()).copied().filter(is_outside).collect();
+    // With `interface: auto`, what this node has learnt can leave it without the interface for a Service, and so without its
+    // group. If that ended the exchange, the group would come back and start it again.
+    if outside.is_empty() && !cluster.subnets.is_empty() {
+        let has_auto = |vip: &Vip| cluster.pools.of(*vip).is_some_and(|pool| is_by_subnet(pool));
+        outside.extend(reported.filter(has_auto).filter(is_outside));
+    }
+    outside
 }

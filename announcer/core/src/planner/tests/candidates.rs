@@ -4,9 +4,10 @@ use super::{config, endpoint, service, state_after};
 use crate::model::config::{Config, OwnershipMode};
 use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
+use crate::model::neighbors::{remote_nodes, unheard_neighbors};
 use crate::model::reserved_addresses::{NodeAddressKind, ReservedAddressEvent};
 use crate::model::state::cluster::ClusterEvent;
-use crate::model::subnets::KnownSubnets;
+use crate::model::subnets::{KnownSubnets, NodeSubnets};
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::service_plan::ServicePlan;
 use crate::planner::service_report::service_report;
@@ -16,7 +17,7 @@ use crate::planner::{next_plan, plan};
 use crate::subnets::planning::{SubnetPlan, plan_subnets};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use types::kubernetes::{Node, NodeHealth, NodeName};
+use types::kubernetes::{Ingress, Node, NodeHealth, NodeName};
 use types::labels::Labels;
 
 fn apply(state: &mut PlannerState, event: ClusterEvent) {
@@ -150,5 +151,98 @@ fn address_outside_the_subnet_of_the_nodes_starts_the_exchange() {
             SubnetPlan::Off | SubnetPlan::Undecided => None,
         };
         assert_eq!(waits_for_others, expected, "{address}");
+    }
+}
+
+/// Has each node publish these subnets, which are written as `INTERFACE=SUBNET`. Its interface for Services is `eth0`.
+fn publish(state: &mut PlannerState, by_node: &[(&str, &[&str])]) {
+    let name = |text: &str| InterfaceName(text.to_owned());
+    let mut published = BTreeMap::new();
+    let mut live = BTreeSet::new();
+    for (node, texts) in by_node {
+        let mut subnets = NodeSubnets { default: Some(name("eth0")), subnets: Vec::new() };
+        for text in *texts {
+            let (interface, subnet) = text.split_once('=').unwrap();
+            subnets.subnets.push((name(interface), subnet.parse().unwrap()));
+            live.insert(subnet.parse().unwrap());
+        }
+        published.insert(NodeName((*node).to_owned()), Arc::new(subnets));
+    }
+    apply(state, ClusterEvent::SubnetsChanged(KnownSubnets::new(published, live)));
+}
+
+#[test]
+fn exchange_goes_on_when_it_leaves_this_node_no_interface_for_a_service() {
+    let mut state = three_racks();
+    let pool = "{addresses: [192.0.2.8/29, '2001:db8::10/124'], interface: auto}";
+    let data = BTreeMap::from([("pool-edge".to_owned(), pool.to_owned())]);
+    apply(&mut state, ClusterEvent::PoolsChanged(Some(data)));
+    let mut web = service("web", "192.0.2.10,2001:db8::10");
+    let entry =
+        |ip: &str| Ingress { ip: ip.parse().unwrap(), is_vip: true, ports: web.ports.clone() };
+    web.ingress = ["192.0.2.10", "2001:db8::10"].map(entry).into();
+    state.apply(endpoint(&web));
+    apply(&mut state, ClusterEvent::ServiceUpdated(web));
+    let exchanges = |state: &PlannerState| {
+        let groups = plan(state, &config()).vip_groups;
+        matches!(plan_subnets(&groups, &state.common, &config()), SubnetPlan::Exchange(_))
+    };
+    assert!(exchanges(&state));
+
+    publish(
+        &mut state,
+        &[("n1", &["eth0=192.0.2.0/24"]), ("n2", &["eth0=192.0.2.0/24", "eth0=2001:db8::/64"])],
+    );
+    assert!(exchanges(&state));
+}
+
+/// Like [`three_racks`], with the addresses of the Nodes in no subnet of this host.
+fn three_nodes_on_a_tunnel() -> PlannerState {
+    let mut state = three_racks();
+    let nodes: Vec<Node> = state.common.cluster.nodes().cloned().collect();
+    for (number, mut node) in (1..).zip(nodes) {
+        node.addresses = vec![[100, 64, 0, number].into()];
+        apply(&mut state, ClusterEvent::NodeUpdated(node));
+    }
+    state
+}
+
+#[test]
+fn nodes_on_a_tunnel_exchange_subnets_without_any_service() {
+    let mut state = three_nodes_on_a_tunnel();
+    let subnet_plan = plan_subnets(&BTreeMap::new(), &state.common, &config());
+    assert!(matches!(subnet_plan, SubnetPlan::Exchange(own) if !own.waits_for_others));
+
+    let in_cloud = Config { routed_by_cloud: true, ..config() };
+    assert_eq!(plan_subnets(&BTreeMap::new(), &state.common, &in_cloud), SubnetPlan::Off);
+    for name in ["n2", "n3"] {
+        apply(&mut state, ClusterEvent::NodeDeleted(NodeName(name.to_owned())));
+    }
+    assert_eq!(plan_subnets(&BTreeMap::new(), &state.common, &config()), SubnetPlan::Off);
+}
+
+#[test]
+fn hellos_are_not_missed_from_a_node_whose_subnets_differ() {
+    const HOME: &str = "eth0=192.0.2.0/24";
+    const DOCKER: &str = "docker0=172.17.0.0/16";
+    let mut state = three_nodes_on_a_tunnel();
+    let cases: [(&[&str], &[&str], bool); 9] = [
+        (&[HOME], &[HOME], false),
+        (&[HOME], &["eth0=192.0.0.0/16"], false),
+        (&[HOME], &["eth0=192.0.2.128/25"], false),
+        (&[HOME, "eth0=2001:db8:a::/64"], &[HOME, "eth0=2001:db8:b::/64"], false),
+        (&[HOME], &["eth0=203.0.113.0/24", "eth1=192.0.2.0/24"], false),
+        (&[DOCKER], &[DOCKER], false),
+        (&[HOME, DOCKER], &["eth0=203.0.113.0/24", DOCKER], true),
+        (&[HOME], &[], true),
+        (&[], &["eth0=203.0.113.0/24"], true),
+    ];
+    for (own, of_n2, is_remote) in cases {
+        publish(&mut state, &[("n1", own), ("n2", of_n2)]);
+        let unheard = unheard_neighbors(&state.common, &config());
+        assert_eq!(unheard.contains("n2"), !is_remote, "{own:?} and {of_n2:?}");
+        assert!(unheard.contains("n3"), "n3 has published nothing, and may be anywhere");
+        let remote = remote_nodes(&state.common, &config()).remove("eth0").unwrap_or_default();
+        assert_eq!(remote.contains("n2"), is_remote, "{own:?} and {of_n2:?}");
     }
 }
