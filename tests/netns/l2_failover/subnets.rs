@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use tests::cluster::{LATER, SOON, wait};
 use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::BareSegment;
-use tests::process::output;
+use tests::process::{output, run};
 use tests::segment::carrying;
 use tests::segment::reachability::Reach;
 use types::annotations::SERVICE_INTERFACE;
@@ -105,6 +105,13 @@ async fn each_address_stays_on_the_nodes_of_its_subnet() -> Result<()> {
     Ok(())
 }
 
+/// Returns whether `doctor` on n1 misses hellos.
+async fn doctor_misses_hellos(segment: &BareSegment) -> Result<bool> {
+    let findings = run(segment.subcommand("n1", "doctor", &[])?).await?.stdout;
+    ensure!(findings.contains("eth0"), "{findings}");
+    Ok(findings.contains("no hello of another node"))
+}
+
 #[tokio::test]
 async fn hellos_of_remote_nodes_are_not_missed_where_node_addresses_are_on_a_tunnel() -> Result<()>
 {
@@ -125,10 +132,12 @@ async fn hellos_of_remote_nodes_are_not_missed_where_node_addresses_are_on_a_tun
     })
     .await?;
     await_summary(&segment, |summary| summary.unheard_neighbors.is_empty()).await?;
+    ensure!(!doctor_misses_hellos(&segment).await?);
 
     // Now n2 seems to be on the segment of n1, and its hellos do not arrive.
     shell(&segment, "n2", "ip address add 198.18.0.12/24 dev eth0").await?;
     await_summary(&segment, |summary| summary.unheard_neighbors.iter().eq(["n2"])).await?;
+    ensure!(doctor_misses_hellos(&segment).await?);
     Ok(())
 }
 

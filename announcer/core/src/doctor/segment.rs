@@ -52,6 +52,12 @@ fn expected_senders<'a>(
 ) -> Vec<&'a NodeName> {
     let (state, name) = (&facts.planner.state().common, &facts.config.node);
     let mut nodes = neighbors_on(interface, state, &facts.config);
+    // Only the running process knows the subnets of other nodes.
+    if let Some(status) = &facts.status
+        && let Some(remote) = status.remote_nodes.get(&interface.0)
+    {
+        nodes.retain(|node| !remote.contains(&node.name.0));
+    }
     // Only candidates of the same address have to agree on its owner.
     let is_for = |entry: &CandidatesStatus, vip: &Vip| entry.addresses.contains(&vip.ip());
     let all_have_entries = vips.iter().all(|vip| candidates.iter().any(|entry| is_for(entry, vip)));
