@@ -9,9 +9,10 @@ use crate::planner::ownerless::has_stopped;
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::service_status::is_fully_announced;
 use crate::planner::service_warnings::{
-    ignored_request_warnings, missing_right_warning, not_announced_warning, subnet_warnings,
+    ignored_request_warnings, missing_right_warning, not_announced_warning,
 };
 use crate::planner::state::PlannerState;
+use crate::planner::subnet_warnings::subnet_warnings;
 use crate::planner::{StatusUpdate, disputed};
 use std::collections::BTreeMap;
 use types::kubernetes::{NodeName, Service, ServiceKey};

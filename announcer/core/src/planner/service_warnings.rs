@@ -3,9 +3,7 @@
 
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
-use crate::model::interface::InterfaceName;
 use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
-use crate::model::on_link::{AddressLocation, locate};
 use crate::model::problems::{
     ENDPOINTS_FORBIDDEN, NotAnnouncedReason, ServiceWarning, Warnings, add_warning,
 };
@@ -15,15 +13,14 @@ use crate::planner::control_plane_services::missing_pod_on_owner;
 use crate::planner::groups::requested_lease;
 use crate::planner::service_eligibility::{ClassifiedServices, eligible_nodes};
 use crate::planner::state::PlannerState;
+use crate::planner::subnet_warnings::{missing_subnet_warning, subnet_warnings};
 use crate::planner::unannounced::ProbeRule;
-use crate::planner::{disputed, missing_subnet, ownerless};
-use types::address::{Family, Vip};
+use crate::planner::{disputed, ownerless};
 use types::annotations::{LOADBALANCER_IPS, SERVICE_INTERFACE};
 use types::kubernetes::Service;
 use types::message_formats::NO_ADDRESS_PREFIX;
 use types::ready::occupied_message;
 use types::reason::Reason;
-use types::text::short_list;
 
 /// Number of the nodes that say so if none has the interface for Services. More would only write the same.
 const MAX_REPORTING_NODES: usize = 10;
@@ -123,19 +120,14 @@ pub(super) fn warnings(
                 .filter(|_| is_responsible)
                 .map(ServiceWarning::NotAnnounced),
             is_responsible.then(|| features.missing_route(eligible, state, config)).flatten(),
-            is_owner.then(|| missing_subnet::warning(eligible, state, config)).flatten(),
+            is_owner.then(|| missing_subnet_warning(eligible, state, config)).flatten(),
             (unknown_node && needs_node).then(|| ServiceWarning::NodeUnknown(config.node.clone())),
         ];
-        add(
-            eligible.service,
-            &mut warnings
-                .into_iter()
-                .flatten()
-                .chain(eligible.contribution.local_warnings.iter().cloned()),
-        );
+        add(eligible.service, &mut warnings.into_iter().flatten());
         if is_owner {
             add(eligible.service, &mut subnet_warnings(eligible, planner_state).into_iter());
         }
+        add(eligible.service, &mut eligible.contribution.local_warnings.iter().cloned());
     }
     all
 }
@@ -212,93 +204,6 @@ pub(super) fn missing_right_warning(service: &Service, state: &State) -> Option<
 fn misspelt_annotation_warning(service: &Service) -> Option<ServiceWarning> {
     let message = service.options.misspelt_annotation.as_deref()?.to_owned();
     Some(ServiceWarning::OfFeature { reason: Reason::UnknownAnnotation, message })
-}
-
-/// Returns whether clients reach a Service only if its addresses are on the link.
-fn needs_prefix_of_link(eligible: &EligibleService<'_>) -> bool {
-    let announcement = eligible.announcement();
-    announcement.prefers_own_subnet() && !announcement.has_routes()
-}
-
-/// Returns the layer 2 addresses that clients do not look for on the segment of `interface`.
-pub(super) fn vips_outside_subnets(
-    eligible: &EligibleService<'_>,
-    interface: &InterfaceName,
-    all: &PlannerState,
-) -> Vec<Vip> {
-    let state = &all.common;
-    let network = &state.network;
-    // A node without any address knows nothing about the network.
-    let knows_nothing = network.other_addresses().is_empty() && network.prefixes().is_empty();
-    if !needs_prefix_of_link(eligible) || knows_nothing {
-        return Vec::new();
-    }
-    let is_outside = |vip: &Vip| {
-        locate(network, interface, vip.ip()) == AddressLocation::Outside
-            && !state.cluster.subnets.contains(*vip)
-            && !all.features.is_leased(&eligible.service.key, *vip)
-    };
-    eligible.vips().filter(is_outside).collect()
-}
-
-/// Returns the warnings for addresses that are not in a working prefix of their link. They are for
-/// the owner: other nodes may lack the interface.
-pub(super) fn subnet_warnings(
-    eligible: &EligibleService<'_>,
-    all: &PlannerState,
-) -> Vec<ServiceWarning> {
-    let warnings =
-        [outside_subnets_warning(eligible, all), deprecated_prefix_warning(eligible, all)];
-    warnings.into_iter().flatten().collect()
-}
-
-/// This has a reason of its own, because the cloud provider replaces some addresses on
-/// `OutsideSubnets`, and a router that only lacks its uplink takes the prefix up again.
-fn deprecated_prefix_warning(
-    eligible: &EligibleService<'_>,
-    all: &PlannerState,
-) -> Option<ServiceWarning> {
-    let (interface, _) = eligible.group.as_ref()?;
-    if !needs_prefix_of_link(eligible) {
-        return None;
-    }
-    for vip in eligible.vips() {
-        let location = locate(&all.common.network, interface, vip.ip());
-        let AddressLocation::InDeprecatedPrefix(prefix) = location else { continue };
-        let problem = format!(
-            "{vip} is in the prefix {prefix}, which the router has deprecated, so only clients in that network may \
-             reach it: check the uplink of the router"
-        );
-        let message = if all.features.is_leased(&eligible.service.key, vip) {
-            format!("{problem}; the lease follows when its DHCP server offers a new prefix")
-        } else {
-            let message = format!("{problem}; if the prefix has changed, correct the pool");
-            all.common.cluster.pools.with_command(&message, eligible.service)
-        };
-        return Some(ServiceWarning::OfFeature { reason: Reason::PrefixDeprecated, message });
-    }
-    None
-}
-
-fn outside_subnets_warning(
-    eligible: &EligibleService<'_>,
-    all: &PlannerState,
-) -> Option<ServiceWarning> {
-    let (interface, _) = eligible.group.as_ref()?;
-    let vip = *vips_outside_subnets(eligible, interface, all).first()?;
-    let mut subnets = all.common.network.link_prefixes(interface);
-    subnets.retain(|subnet, _| Family::of(subnet.addr()) == vip.family());
-    let known = if subnets.is_empty() {
-        format!("they have no {} subnet on that interface", vip.family())
-    } else {
-        format!("they are in {}", short_list(subnets.keys()))
-    };
-    let message = format!(
-        "{vip} is in no subnet of the nodes ({known}), so clients send its traffic to their router: correct the pool, \
-         request an address of the nodes' subnet, or give the pool a gateway"
-    );
-    let message = all.common.cluster.pools.with_command(&message, eligible.service);
-    Some(ServiceWarning::OfFeature { reason: Reason::OutsideSubnets, message })
 }
 
 /// Returns what this node says if it lacks the interface for Services. No node owns the default group if all do.

@@ -194,6 +194,7 @@ fn pods_outside_the_pool_are_not_reported_as_missing_pods() {
     let mut fixture = Fixture::new(&[POOL]);
     let web = fixture.serve(Service { traffic_policy: TrafficPolicy::Local, ..on_port("web", 80) });
     fixture.set_pods(&web, &["n2"]);
+    assert_eq!(fixture.status(&web), "10.9.0.2");
     fixture.set_pods(&web, &["node-of-no-pool"]);
     assert_eq!(
         (fixture.status(&web).as_str(), fixture.problem(&web)),
