@@ -42,7 +42,7 @@ const OTHER_PROGRAMS: allocation::Circumstances =
     allocation::Circumstances { has_other_programs: true, ..allocation::Circumstances::USUAL };
 
 /// runs.rs plays each of them, too, and checks that its runs are not empty.
-pub const SIMULATIONS: [Simulation; 25] = [
+pub const SIMULATIONS: [Simulation; 26] = [
     Simulation::new("election", 1_000, |seed| election::run(seed).map(drop)),
     Simulation::new("segment", 200, |seed| {
         segment::run(seed, segment::Circumstances::USUAL).map(drop)
@@ -87,6 +87,7 @@ pub const SIMULATIONS: [Simulation; 25] = [
     Simulation::new("bgp", 1_000, |seed| bgp::run(seed, bgp::Circumstances::USUAL).map(drop)),
     Simulation::new("cluster-id", 25, |seed| cluster_id::run(seed, true).map(drop)),
     Simulation::new("dhcp", 2_000, |seed| dhcp::run(seed, None)),
+    Simulation::new("dhcp-networks", 500, dhcp::network_changes::run),
     Simulation::new("forwarding", 50, |seed| forwarding::run(seed, ending_of(seed)).map(drop)),
 ];
 

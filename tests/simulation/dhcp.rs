@@ -4,6 +4,7 @@
 //! No node may use an address beyond the time for which the server has given it to that client. Nothing is released while its
 //! Service exists. After the faults every lease has its addresses, and once the Services are gone the server's table is empty.
 
+pub mod network_changes;
 pub(crate) mod server;
 
 use crate::Violation;
@@ -14,6 +15,7 @@ use announcer_core::dhcp::frames::{Incoming, Outgoing};
 use announcer_core::dhcp::leases::{Input, Leases, Output};
 use announcer_core::dhcp::plan::{ClientSpec, DhcpPlan, ParentInterface, WantedLease};
 use announcer_core::dhcp::record::DhcpLeaseRecord;
+use announcer_core::dhcp::subnets::Subnets;
 use announcer_core::dhcp::{ClientMessage, MessageKind};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -74,6 +76,13 @@ struct World {
     rng: Rng,
     queue: EventQueue<SimEvent>,
     server: ModelServer,
+    /// One for other clients, which hears the same broadcasts.
+    second_server: Option<ModelServer>,
+    /// Those of all nodes.
+    subnets: Subnets,
+    /// Frames are lost and reordered until then.
+    loss_until: Duration,
+    sent_messages: usize,
     nodes: Vec<Node>,
     /// Services as the API server has them, and the node that owns each.
     services: BTreeMap<MacAddress, (ClientSpec, Option<usize>)>,
@@ -81,14 +90,54 @@ struct World {
 }
 
 impl World {
+    /// Node 0 owns an IPv4 Service and a dual-stack one.
+    fn new(mut rng: Rng, lease_time: Duration) -> Self {
+        let services = [("a", vec![Family::V4]), ("b", vec![Family::V4, Family::V6])].map(
+            |(uid, families)| {
+                let spec = ClientSpec {
+                    service_uids: vec![uid.to_owned()],
+                    is_mac_preset: rng.one_in(3),
+                    ..ClientSpec::new(uid, uid.to_owned(), families.into_iter().collect())
+                };
+                (spec.mac, (spec, Some(0)))
+            },
+        );
+        Self {
+            now: Duration::ZERO,
+            server: ModelServer {
+                lease_time,
+                is_authoritative: rng.one_in(2),
+                ..ModelServer::default()
+            },
+            second_server: None,
+            subnets: Subnets::default(),
+            loss_until: FAULTS_END,
+            sent_messages: 0,
+            nodes: (0..NODES).map(|_| Node::new(&mut rng)).collect(),
+            rng,
+            queue: EventQueue::default(),
+            services: services.into(),
+            api_away_until: Duration::ZERO,
+        }
+    }
+
+    fn run_until(&mut self, end: Duration) -> Result<(), String> {
+        while let Some((at, event)) = self.queue.next(end) {
+            self.now = at;
+            self.handle(event)?;
+        }
+        self.now = end;
+        Ok(())
+    }
+
     fn after(&mut self, longest_ms: u64, what: SimEvent) {
         self.queue.plan(self.now + self.rng.time(Duration::from_millis(longest_ms)), what);
     }
 
     fn transmit(&mut self, what: SimEvent) {
-        if self.now >= FAULTS_END || !self.rng.one_in(6) {
+        if self.now >= self.loss_until || !self.rng.one_in(6) {
             // Frames keep their order once the faults have ended.
-            let delay = if self.now < FAULTS_END {
+            let delay = if self.now < self.loss_until {
                 self.rng.time(Duration::from_millis(200))
             } else {
                 Duration::from_millis(1)
@@ -121,7 +170,12 @@ impl World {
                 },
             )
         });
-        Input::Planned(Arc::new(DhcpPlan { leases: leases.collect(), ..DhcpPlan::default() }))
+        let links = [(String::new(), self.subnets.clone())].into();
+        Input::Planned(Arc::new(DhcpPlan {
+            leases: leases.collect(),
+            links,
+            ..DhcpPlan::default()
+        }))
     }
 
     fn fault(&mut self) {
@@ -181,7 +235,8 @@ impl World {
                     ));
                 }
                 Output::Send(mac, Outgoing::Message(message)) => {
-                    self.transmit(SimEvent::ToServer(index, mac, message))
+                    self.sent_messages += 1;
+                    self.transmit(SimEvent::ToServer(index, mac, message));
                 }
                 Output::Send(_, Outgoing::Probe(ip, _)) if is_foreign(ip) => {
                     self.after(200, SimEvent::ToNode(index, Incoming::Neighbor(ip, FOREIGN_HOST)));
@@ -218,6 +273,20 @@ impl World {
         Ok(())
     }
 
+    fn answer(&mut self, node: usize, mac: MacAddress, message: &ClientMessage) {
+        let now = self.now;
+        let servers = self.second_server.iter_mut().chain([&mut self.server]);
+        let replies: Vec<_> = servers
+            .filter(|server| now >= server.away_until)
+            .filter_map(|server| server.respond(now, mac, mac, message))
+            .collect();
+        for reply in replies {
+            for _ in 0..if self.rng.one_in(10) { 2 } else { 1 } {
+                self.transmit(SimEvent::ToNode(node, Incoming::Message(reply.clone())));
+            }
+        }
+    }
+
     fn handle(&mut self, event: SimEvent) -> Result<(), String> {
         self.check_addresses()?;
         match event {
@@ -226,14 +295,7 @@ impl World {
                 self.services.entry(mac).and_modify(|(_, owner)| *owner = Some(node));
                 self.plan_everywhere();
             }
-            SimEvent::ToServer(node, mac, message) if self.now >= self.server.away_until => {
-                let Some(reply) = self.server.respond(self.now, mac, mac, &message) else {
-                    return Ok(());
-                };
-                for _ in 0..if self.rng.one_in(10) { 2 } else { 1 } {
-                    self.transmit(SimEvent::ToNode(node, Incoming::Message(reply.clone())));
-                }
-            }
+            SimEvent::ToServer(node, mac, message) => self.answer(node, mac, &message),
             SimEvent::ToNode(node, frame) => self.drive(node, Some(Input::Received(1, frame)))?,
             SimEvent::Written(record) => {
                 let Some((spec, _)) = self.services.get_mut(&record.mac) else { return Ok(()) };
@@ -257,7 +319,7 @@ impl World {
                 self.services.clear();
                 self.plan_everywhere();
             }
-            SimEvent::Fault | SimEvent::ToServer(..) | SimEvent::Timeout(_) => {}
+            SimEvent::Fault | SimEvent::Timeout(_) => {}
         }
         Ok(())
     }
@@ -270,41 +332,11 @@ impl World {
 pub fn run(seed: u64, defect: Option<Defect>) -> Result<(), Violation> {
     let mut rng = Rng::new(seed);
     let lease_time = Duration::from_secs(60) + rng.time(Duration::from_secs(200));
-    let services =
-        [("a", vec![Family::V4]), ("b", vec![Family::V4, Family::V6])].map(|(uid, families)| {
-            let spec = ClientSpec::new(uid, uid.to_owned(), families.into_iter().collect());
-            (
-                spec.mac,
-                (
-                    ClientSpec {
-                        service_uids: vec![uid.to_owned()],
-                        is_mac_preset: rng.one_in(3),
-                        ..spec
-                    },
-                    Some(0),
-                ),
-            )
-        });
-    let mut world = World {
-        now: Duration::ZERO,
-        server: ModelServer {
-            lease_time,
-            is_authoritative: rng.one_in(2),
-            defect,
-            ..ModelServer::default()
-        },
-        nodes: (0..NODES).map(|_| Node::new(&mut rng)).collect(),
-        rng,
-        queue: EventQueue::default(),
-        services: services.into(),
-        api_away_until: Duration::ZERO,
-    };
+    let mut world = World::new(rng, lease_time);
+    world.server.defect = defect;
     world.queue.plan(Duration::ZERO, SimEvent::Fault);
     world.queue.plan(DELETION, SimEvent::Delete);
-    while let Some((at, event)) = world.queue.next(END) {
-        world.now = at;
-        world.handle(event).map_err(|sentence| Violation { seed, at, sentence })?;
-    }
+    world.run_until(END).map_err(|sentence| Violation { seed, at: world.now, sentence })?;
     if world.server.table.is_empty() && world.nodes.iter().all(|node| node.leases.all().is_empty())
     {
         return Ok(());

@@ -452,6 +452,13 @@ fn dhcp_addresses_are_always_leased_and_no_lease_leaks() -> Result<()> {
     Ok(seeds.try_for_each(|seed| dhcp::run(seed, None))?)
 }
 
+#[test]
+fn dhcp_leases_outlast_harmless_changes_and_follow_a_new_network() -> Result<()> {
+    let all = 0..seeds_of("dhcp-networks")?;
+    let mut seeds = number("SEED")?.map_or(all, |seed| seed..seed + 1);
+    Ok(seeds.try_for_each(dhcp::network_changes::run)?)
+}
+
 /// Seeds that have shown a fault.
 const EDITS_REGRESSIONS: &[u64] = &[
     529, 601, 663, 982, 1_178, 1_451, 1_749, 1_759, 1_791, 1_863, 1_929, 1_965, 3_138, 3_159,

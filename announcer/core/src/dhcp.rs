@@ -3,6 +3,7 @@
 //!
 //! - [`client`]: state machine for one address
 //! - [`leases`]: all leases that a node knows: which clients run, and what moves to the next node
+//! - [`subnets`]: what the subnets of an interface say about a lease
 //! - [`frames`]: Ethernet frames that clients send and receive
 
 mod annotations;
@@ -18,6 +19,7 @@ pub mod plan;
 pub(crate) mod planning;
 pub mod record;
 pub mod services;
+pub mod subnets;
 mod v4;
 mod v6;
 
@@ -96,15 +98,14 @@ pub struct ServerMessage {
 }
 
 impl ServerMessage {
-    /// Returns what it says of the address that the client has `asked` for, or else of the best one.
-    fn reply_for(&self, asked: Option<Vip>) -> Reply {
-        let is_asked = |reply: &&Reply| match reply {
-            Reply::Offer { address, .. } | Reply::Ack(Grant { address, .. }) => {
-                Some(*address) == asked
-            }
+    /// Returns what it says of the best address that the client wants, or else of the best one of all.
+    fn reply_for(&self, is_wanted: impl Fn(Vip) -> bool) -> Reply {
+        let has_wanted_address = |reply: &&Reply| match reply {
+            Reply::Offer { address, .. } | Reply::Ack(Grant { address, .. }) => is_wanted(*address),
             _ => false,
         };
-        self.alternatives.iter().find(is_asked).unwrap_or(&self.reply).clone()
+        let mut replies = std::iter::once(&self.reply).chain(&self.alternatives);
+        replies.find(has_wanted_address).unwrap_or(&self.reply).clone()
     }
 }
 
@@ -143,6 +144,8 @@ pub struct Grant {
     pub t2: Duration,
     /// Time until it ends. "Infinity" is read as the 136 years that it is as a number.
     pub valid: Duration,
+    /// Its preferred lifetime is zero: a DHCPv6 server is giving up its prefix.
+    pub is_deprecated: bool,
 }
 
 impl Reply {
@@ -156,7 +159,7 @@ impl Reply {
         let t2 = if (1..valid).contains(&t2) { t2 } else { default_t2 }.max(earliest);
         let t1 = if (1..=t2).contains(&t1) { t1 } else { default_t1.min(t2) }.max(earliest);
         let [t1, t2, valid] = [t1, t2, valid].map(|seconds| Duration::from_secs(seconds.into()));
-        Self::Ack(Grant { address, t1, t2, valid })
+        Self::Ack(Grant { address, t1, t2, valid, is_deprecated: false })
     }
 
     /// Returns a refusal. Its text goes into Events and onto terminals, so only printable ASCII is kept.

@@ -11,6 +11,8 @@ use types::address::{Family, MacAddress, Vip};
 pub(crate) struct ModelServer {
     /// Number of its network.
     pub(crate) network: u8,
+    /// Its identifier, if that does not follow from its network.
+    pub(crate) id: Option<u8>,
     pub(crate) table: BTreeMap<Vip, (MacAddress, Duration)>,
     /// Until when each address was given to each client, whatever the table says.
     pub(crate) promised: BTreeMap<(Vip, MacAddress), Duration>,
@@ -18,6 +20,8 @@ pub(crate) struct ModelServer {
     pub(crate) declined: BTreeSet<Vip>,
     pub(crate) lease_time: Duration,
     pub(crate) is_authoritative: bool,
+    /// The network of the IPv6 addresses that it confirms; without one, it confirms all.
+    pub(crate) confirmed_network: Option<u8>,
     pub(crate) away_until: Duration,
     pub(crate) defect: Option<Defect>,
 }
@@ -43,7 +47,8 @@ impl ModelServer {
         mac: MacAddress,
         message: &ClientMessage,
     ) -> Option<ServerMessage> {
-        let server = Server { id: vec![self.network + 1; 4], next_hop: MacAddress::BROADCAST };
+        let id = self.id.unwrap_or(self.network + 1);
+        let server = Server { id: vec![id; 4], next_hop: MacAddress::BROADCAST };
         if message.server.as_ref().is_some_and(|asked| asked.id != server.id) {
             return None;
         }
@@ -88,7 +93,14 @@ impl ModelServer {
                 }
                 is_v6.then_some(Reply::Success)
             }
-            MessageKind::Confirm if is_v6 => Some(Reply::Success),
+            MessageKind::Confirm if is_v6 => {
+                let is_on_link = |network| pool(network, Family::V6).any(|own| own == address);
+                if self.confirmed_network.is_none_or(is_on_link) {
+                    Some(Reply::Success)
+                } else {
+                    Some(Reply::Nak(String::new()))
+                }
+            }
             kind if own == Some(address)
                 || own.is_none()
                     && is_free(&address)
@@ -99,7 +111,8 @@ impl ModelServer {
                     now + if self.defect == Some(Defect::ShortLeases) { valid / 2 } else { valid };
                 self.table.insert(address, (mac, until));
                 self.promised.insert((address, mac), until);
-                Some(Reply::Ack(Grant { address, t1: valid / 2, t2: valid / 8 * 7, valid }))
+                let (t1, t2) = (valid / 2, valid / 8 * 7);
+                Some(Reply::Ack(Grant { address, t1, t2, valid, is_deprecated: false }))
             }
             MessageKind::Renew | MessageKind::Rebind if is_v6 => Some(Reply::NoBinding),
             MessageKind::Confirm | MessageKind::Rebind if !self.is_authoritative => None,

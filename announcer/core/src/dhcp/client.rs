@@ -8,8 +8,13 @@
 //! ```
 //!
 //! A client that has a lease never sends Discover: servers ping an address before they offer it, and block one that answers.
+//! The one exception is an address that the subnets of its interface have left behind (`subnet_check`).
 
+mod subnet_check;
+
+use crate::dhcp::client::subnet_check::SubnetCheck;
 use crate::dhcp::frames::Outgoing;
+use crate::dhcp::subnets::{Position, Subnets, loses_global_reach};
 use crate::dhcp::{ClientMessage, Grant, MessageKind, Reply, Server};
 use crate::model::arp_budget::{ArpBudget, Purpose};
 use std::time::Duration;
@@ -46,6 +51,12 @@ const MAX_SOLICIT_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Pause until a lease that was taken over is confirmed again. Its former holder may release it after the first confirmation, if it
 /// sees later than this node that the Service has stopped asking for DHCP for a moment.
 const SECOND_CONFIRM_DELAY: Duration = Duration::from_secs(3);
+/// Wait for each answer while a lease is checked against other subnets. A whole round has to fit into half a minute.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(4);
+/// Wait for an offer that replaces a lease. A server may ping the address first, for 3 s.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(8);
+/// Time for which a client that has lost a global address to a new prefix takes no unique local one.
+const GLOBAL_OFFER_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_CONFLICTS: u32 = 10;
 const RATE_LIMIT_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -174,6 +185,8 @@ pub struct Client {
     conflicts: u32,
     random: u64,
     budget: ArpBudget,
+    subnets: Subnets,
+    check: SubnetCheck,
 }
 
 impl Client {
@@ -212,6 +225,8 @@ impl Client {
             conflicts: 0,
             random: seed,
             budget: ArpBudget::default(),
+            subnets: Subnets::default(),
+            check: SubnetCheck::default(),
         };
         let at = if family == Family::V6 {
             at + client.random_delay_up_to(MAX_FIRST_DELAY_V6)
@@ -224,6 +239,40 @@ impl Client {
             client.discover(at);
         }
         client
+    }
+
+    /// Tells a new client the subnets of its interface. They may have changed while no client ran.
+    #[must_use]
+    pub fn with_subnets(mut self, subnets: Subnets) -> Self {
+        self.subnets = subnets;
+        if self.position().is_some_and(Position::is_left_behind)
+            && let State::Exchange(confirm) = &self.state
+        {
+            // The confirmation with which it starts begins the first round.
+            self.check.schedule(confirm.started_at);
+            self.check.begin_round(confirm.started_at);
+        }
+        self
+    }
+
+    /// Tells that the interface has other subnets. If that concerns this client, it asks the servers at `at` (RFC 8415 section
+    /// 18.2.12, RFC 2131 section 3.7).
+    pub fn change_subnets(&mut self, subnets: Subnets, at: Time) {
+        let before = std::mem::replace(&mut self.subnets, subnets);
+        let is_concerned = match &self.lease {
+            Some(lease) => self.subnets.casts_doubt_on(lease.address, &before),
+            None => self.subnets.has_new_subnet(self.family, &before),
+        };
+        if is_concerned {
+            self.check.schedule(at);
+        }
+        // The server could only refuse the lease, or replace it by a worse one.
+        if self.position().is_some_and(Position::lacks_subnet) {
+            if self.check.is_running() {
+                self.state = State::Bound;
+            }
+            self.check.cancel();
+        }
     }
 
     /// Lets probes count against the `budget` that the other senders on the interface use.
@@ -271,10 +320,17 @@ impl Client {
         self.lease.is_none() && (is_requesting || self.probed_address().is_some())
     }
 
-    /// Returns the address that the current exchange is about.
+    /// Returns whether it would choose `address` among several that a server gives.
     #[must_use]
-    pub const fn asked_address(&self) -> Option<Vip> {
-        if let State::Exchange(exchange) = &self.state { exchange.message.address } else { None }
+    pub fn wants(&self, address: Vip) -> bool {
+        let State::Exchange(Exchange { message, .. }) = &self.state else { return false };
+        if message.kind == MessageKind::Discover
+            && let Some(last) = self.last_address
+            && (self.lease.is_some() || self.subnets.position(last) == Position::Deprecated)
+        {
+            return self.subnets.can_replace(last, address);
+        }
+        message.address == Some(address)
     }
 
     /// Sets the longest pause between two Solicits.
@@ -292,6 +348,11 @@ impl Client {
     /// that is not announced is renewed as in INIT-REBOOT.
     pub const fn set_announced(&mut self, is_announced: bool) {
         self.is_announced = is_announced;
+    }
+
+    /// Returns where the leased address is among the subnets.
+    fn position(&self) -> Option<Position> {
+        self.lease.as_ref().map(|lease| self.subnets.position(lease.address))
     }
 
     fn next_random(&mut self) -> u32 {
@@ -324,7 +385,75 @@ impl Client {
     }
 
     fn discover(&mut self, at: Time) {
+        self.check.cancel();
         self.begin_exchange(MessageKind::Discover, at, self.last_address.or(self.requested), None);
+    }
+
+    /// Looks for an address in another subnet, and uses the leased one until a server offers that.
+    fn search(&mut self, now: Time) {
+        self.check.begin_search();
+        self.begin_exchange(MessageKind::Discover, now, None, None);
+    }
+
+    /// Returns when the client acts on a change of the subnets. Probes and pauses end first.
+    fn check_due_at(&self) -> Option<Time> {
+        let is_asking = matches!(&self.state, State::Exchange(exchange)
+            if exchange.sent > 0 && matches!(exchange.message.kind, MessageKind::Discover | MessageKind::Request));
+        self.check.due_at().filter(|_| self.lease.is_some() || is_asking)
+    }
+
+    fn begin_check(&mut self, now: Time) {
+        // What the servers of the former network have refused says nothing about this one.
+        self.restarts = 0;
+        self.check.begin_round(now);
+        match self.position() {
+            // Its next message may be an hour away, or for a server that is gone.
+            None => self.discover(now),
+            Some(position) if position.lacks_subnet() => self.check.cancel(),
+            Some(_) => self.begin_exchange(MessageKind::Confirm, now, self.last_address, None),
+        }
+    }
+
+    /// Goes on after an exchange of a round that has not renewed or replaced `lease`.
+    fn continue_check(&mut self, now: Time, kind: MessageKind, lease: Lease) {
+        let position = self.subnets.position(lease.address);
+        let is_abandoned = position == Position::Outside && !self.check.has_own_server_answered();
+        if kind == MessageKind::Confirm {
+            // A server that has forgotten the lease answers this, too.
+            let kind =
+                if self.family == Family::V4 { MessageKind::Request } else { MessageKind::Renew };
+            self.begin_exchange(kind, now, Some(lease.address), Some(lease.server));
+        } else if is_abandoned && let Some(text) = self.check.other_nak() {
+            self.restart(now, Problem::Nak(lease.address, text));
+        } else if kind != MessageKind::Discover
+            && (is_abandoned || position == Position::Deprecated)
+        {
+            // A server that is not authoritative refuses nothing, but makes an offer.
+            self.search(now);
+        } else {
+            self.check.repeat_later(now);
+            self.state = State::Bound;
+        }
+    }
+
+    /// Returns whether the DHCPv6 lease of `grant` has no future, although its server renews it.
+    fn needs_replacement(&self, grant: Grant) -> bool {
+        // A node that knows its prefixes only as routes learns of a deprecated one from the server.
+        let is_deprecated =
+            grant.is_deprecated || self.subnets.position(grant.address) == Position::Deprecated;
+        self.family == Family::V6 && is_deprecated && self.subnets.has_replacement(grant.address)
+    }
+
+    /// Returns whether the client passes over an offer of `address` for `discover`.
+    fn ignores_offer(&self, now: Time, discover: &Exchange, address: Vip) -> bool {
+        let Some(last) = self.last_address else { return false };
+        if self.lease.is_some() {
+            return !self.subnets.can_replace(last, address);
+        }
+        // The server may not know the new prefix yet, and a unique local address would stay for good.
+        loses_global_reach(last.ip(), address.ip())
+            && self.subnets.has_replacement(last)
+            && now.since(discover.started_at) < GLOBAL_OFFER_TIMEOUT
     }
 
     /// Stops using the address, and begins again.
@@ -350,6 +479,9 @@ impl Client {
     }
 
     fn request(&mut self, now: Time, discover: &Exchange, address: Vip, server: Server) {
+        // A lease that was kept during a search ends here.
+        self.lease = None;
+        self.check.finish();
         self.begin_exchange(MessageKind::Request, now, Some(address), Some(server));
         // In DHCPv4 both messages are one transaction.
         if let (Family::V4, State::Exchange(request)) = (self.family, &mut self.state) {
@@ -357,9 +489,16 @@ impl Client {
         }
     }
 
-    fn accept(&mut self, now: Time, lease: Lease, user: Option<AddressUser>) {
+    /// Takes `lease`, whose times are those of `grant`.
+    fn accept(&mut self, now: Time, lease: Lease, grant: Grant, user: Option<AddressUser>) {
         let is_renewal =
             self.lease.as_ref().is_some_and(|current| current.address == lease.address);
+        if is_renewal && self.needs_replacement(grant) {
+            self.bind(lease);
+            self.search(now);
+            return;
+        }
+        self.check.finish();
         match user {
             Some(user) if !is_renewal => self.decline(now, lease, user),
             _ if self.last_address == Some(lease.address) => {
@@ -387,6 +526,11 @@ impl Client {
     ) {
         use MessageKind::{Confirm, Decline, Discover, Rebind, Release, Renew, Request};
         let ClientMessage { kind, address, .. } = exchange.message;
+        if self.lease.as_ref().is_some_and(|lease| lease.server.id == server.id) {
+            self.check.note_own_answer();
+        } else if let Reply::Nak(text) = &reply {
+            self.check.note_other_nak(text);
+        }
         // Other servers see a broadcast, too, and an authoritative one refuses what is not its own.
         let own_server = self
             .lease
@@ -404,6 +548,8 @@ impl Client {
                 let own = self.lease.as_ref().map(|lease| lease.server.clone());
                 self.begin_exchange(Renew, now, address, own);
             }
+            (Discover, Reply::Offer { address, .. }, _)
+                if self.ignores_offer(now, &exchange, address) => {}
             (Discover, Reply::Offer { address, preference }, _) => {
                 if preference == u8::MAX || exchange.sent > 1 {
                     self.request(now, &exchange, address, server);
@@ -412,14 +558,17 @@ impl Client {
                     self.state = State::Exchange(exchange);
                 }
             }
+            // A search that finds nothing is no problem of the lease that it keeps.
+            (Discover, ..) if self.lease.is_some() => {}
             (Request, Reply::NoAddresses, _) => self.restart(now, Problem::PoolEmpty),
             (_, Reply::NoAddresses, _) => self.problem = Some(Problem::PoolEmpty),
             (_, Reply::Unusable(why), _) => self.problem = Some(Problem::Unusable(why)),
             (Discover, ..) => {}
-            (_, Reply::Ack(Grant { address, t1, t2, valid }), _) => {
+            (_, Reply::Ack(grant @ Grant { address, t1, t2, valid, .. }), _) => {
                 let [renew_at, rebind_at, expires_at] =
                     [t1, t2, valid].map(|duration| exchange.sent_at + duration);
-                self.accept(now, Lease { address, server, renew_at, rebind_at, expires_at }, user);
+                let lease = Lease { address, server, renew_at, rebind_at, expires_at };
+                self.accept(now, lease, grant, user);
             }
             (_, Reply::Nak(text), Some(address)) => self.restart(now, Problem::Nak(address, text)),
             (Renew | Rebind, Reply::NoBinding, _) => {
@@ -431,6 +580,12 @@ impl Client {
 
     /// Goes on after an exchange that has not brought a lease.
     fn end_exchange(&mut self, now: Time, kind: MessageKind) {
+        if self.check.is_running()
+            && let Some(lease) = self.lease.clone()
+        {
+            self.continue_check(now, kind, lease);
+            return;
+        }
         match kind {
             MessageKind::Release => self.state = State::Released,
             MessageKind::Decline if self.conflicts < MAX_CONFLICTS => {
@@ -467,6 +622,8 @@ impl Client {
     fn deadline(&self, exchange: &Exchange) -> Option<Time> {
         let lease = self.lease.as_ref()?;
         match exchange.message.kind {
+            MessageKind::Discover => Some(exchange.started_at + SEARCH_TIMEOUT),
+            _ if self.check.is_running() => Some(exchange.started_at + CHECK_TIMEOUT),
             MessageKind::Confirm if self.family == Family::V6 => {
                 Some(lease.renew_at.min(exchange.started_at + CONFIRM_DURATION_V6))
             }
@@ -509,6 +666,12 @@ impl Client {
             self.request(now, &exchange, address, server);
             return None;
         }
+        // A router without its uplink refuses the lease, and gives a unique local address for good.
+        // The prefix usually returns before the lease has to be renewed.
+        if kind == MessageKind::Confirm && self.position() == Some(Position::AwaitsPrefix) {
+            self.state = State::Bound;
+            return None;
+        }
         if exchange.sent >= self.max_transmissions(kind)
             || self.deadline(&exchange).is_some_and(|deadline| now >= deadline)
         {
@@ -525,6 +688,7 @@ impl Client {
         exchange.sent += 1;
         let is_late = self.family == Family::V4 || now.since(exchange.started_at) >= MIN_SILENCE_V6;
         if kind == MessageKind::Discover
+            && self.lease.is_none()
             && exchange.sent >= self.attempts_until_problem.max(2)
             && is_late
         {
@@ -575,6 +739,7 @@ impl Client {
             (_, Some(lease)) if now >= lease.expires_at => {
                 self.restart(now, Problem::Expired(lease.address))
             }
+            _ if self.check_due_at().is_some_and(|due| due <= now) => self.begin_check(now),
             (State::Exchange(exchange), _) => return self.continue_exchange(now, exchange),
             (State::Probing(probing), _) => return self.continue_probing(now, probing),
             (_, Some(lease)) if now >= lease.rebind_at => {
@@ -660,7 +825,8 @@ impl StateMachine for Client {
             State::Bound => self.lease.as_ref()?.renew_at,
             State::Released => return None,
         };
-        Some(self.lease.as_ref().map_or(next, |lease| next.min(lease.expires_at)))
+        let expires_at = self.lease.as_ref().map(|lease| lease.expires_at);
+        [next].into_iter().chain(expires_at).chain(self.check_due_at()).min()
     }
 }
 

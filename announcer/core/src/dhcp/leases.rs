@@ -13,6 +13,7 @@ use crate::dhcp::plan::{
     ClientSpec, DhcpPlan, LeaseProblem, LeaseStatus, LeaseStatuses, ParentInterface, WantedLease,
 };
 use crate::dhcp::record::{DhcpLeaseRecord, RecordedAddress};
+use crate::dhcp::subnets::Subnets;
 use crate::dhcp::{Reply, Server, ServerMessage, client_id, v4};
 use crate::model::arp_budget::{ArpBudget, Permit, Purpose};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +40,11 @@ const FORMER_NETWORK_TIME: Duration = Duration::from_secs(2);
 const RECONFIRM_DELAY: Duration = Duration::from_secs(3);
 /// Delay of a lease that replaces another one, whose release has to come first: with a host name, both are one client to the server.
 const REPLACEMENT_DELAY: Duration = Duration::from_secs(1);
+/// Delay of the confirmation after a change of the subnets. Addresses change one by one, and a router's DHCP server follows them.
+const SUBNET_CHANGE_DELAY: Duration = Duration::from_secs(1);
+/// Time between the confirmations of two leases after that, and the longest time over which all are spread.
+const CONFIRM_SPACING: Duration = Duration::from_millis(40);
+const MAX_CONFIRM_SPREAD: Duration = Duration::from_secs(9);
 const FAMILIES: [Family; 2] = [Family::V4, Family::V6];
 
 /// Input of [`Leases`].
@@ -100,6 +106,8 @@ pub struct DhcpLease {
     /// Clients that were stopped with an address that no record has. If no other client gets it again, they release it.
     interrupted: Vec<(Family, Client)>,
     budget: ArpBudget,
+    /// Those of its interface.
+    subnets: Subnets,
 }
 
 /// Converts between the time of this process and Unix time, in which records are written.
@@ -152,8 +160,9 @@ struct ClientContext {
 }
 
 impl ClientContext {
-    fn client(self, family: Family, start: Start, at: Time) -> Client {
+    fn client(self, family: Family, start: Start, at: Time, subnets: &Subnets) -> Client {
         Client::new(family, start, at, self.attempts_until_problem, self.random)
+            .with_subnets(subnets.clone())
     }
 }
 
@@ -169,6 +178,7 @@ impl DhcpLease {
             clients: Vec::new(),
             interrupted: Vec::new(),
             budget,
+            subnets: Subnets::default(),
         }
     }
 
@@ -421,10 +431,18 @@ impl DhcpLease {
             });
             let spec = &self.wanted.spec;
             if !is_recorded || record.names_other_network(spec) || record.macvlan != spec.macvlan {
-                *client =
-                    shared.client(*family, Start::Running(own.clone()), now + RECONFIRM_DELAY);
+                let start = Start::Running(own.clone());
+                *client = shared.client(*family, start, now + RECONFIRM_DELAY, &self.subnets);
             }
         }
+    }
+
+    /// Tells the clients of other subnets. If they confirm their leases, they do so at `confirm_at`.
+    fn set_subnets(&mut self, subnets: Subnets, confirm_at: Time) {
+        for (_, client) in &mut self.clients {
+            client.change_subnets(subnets.clone(), confirm_at);
+        }
+        self.subnets = subnets;
     }
 
     /// Takes over the record of another node.
@@ -450,7 +468,7 @@ impl DhcpLease {
                 (None, None, Some(address)) if spec.is_control_plane() => Start::InUse(address),
                 (None, None, requested) => Start::New(requested),
             };
-            (*family, shared.client(*family, start, at))
+            (*family, shared.client(*family, start, at, &self.subnets))
         });
         (self.clients, self.phase) = (clients.collect(), Phase::Running);
         self.clients.shrink_to_fit();
@@ -752,7 +770,22 @@ impl Leases {
             outputs.extend(lease.update(now, wanted, &plan, self.shared));
         }
         self.plan = plan;
+        self.follow_subnets(now);
         outputs
+    }
+
+    /// Gives each lease the subnets of the plan. A change concerns all leases of an interface, so they take turns.
+    fn follow_subnets(&mut self, now: Time) {
+        let count = u32::try_from(self.by_mac.len()).unwrap_or(u32::MAX);
+        let spacing = CONFIRM_SPACING.min(MAX_CONFIRM_SPREAD / count.max(1));
+        let mut confirm_at = now + SUBNET_CHANGE_DELAY;
+        for lease in self.by_mac.values_mut() {
+            let subnets = self.plan.subnets_of(&lease.wanted);
+            if subnets != lease.subnets {
+                lease.set_subnets(subnets, confirm_at);
+                confirm_at = confirm_at + spacing;
+            }
+        }
     }
 
     /// Removes the leases that are released. One that is wanted, on another network or again, begins anew.
@@ -765,6 +798,7 @@ impl Leases {
             (lease.phase, lease.clients, lease.wanted) = (Phase::Standby, Vec::new(), wanted.clone());
             lease.interrupted.clear();
             lease.update(now, wanted, &self.plan, self.shared);
+            lease.subnets = self.plan.subnets_of(wanted);
             true
         });
     }
@@ -848,7 +882,7 @@ impl Leases {
         if let Some(interval) = message.max_solicit_interval {
             client.set_max_solicit_interval(interval);
         }
-        let (reply, user) = match message.reply_for(client.asked_address()) {
+        let (reply, user) = match message.reply_for(|address| client.wants(address)) {
             // The server takes this client for the node. To request and decline that would end the node's own lease.
             Reply::Offer { address, .. }
                 if uses_node_mac && self.plan.hosts.contains(&address.ip()) =>

@@ -1,6 +1,7 @@
 //! DHCP leases as the planner and the clients exchange them.
 
 use crate::dhcp::record::DhcpLeaseRecord;
+use crate::dhcp::subnets::Subnets;
 use crate::model::problems::ServiceWarning;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -118,6 +119,8 @@ pub struct DhcpPlan {
     pub suspended_uids: BTreeSet<String>,
     /// Subnets of this node, with the names of their interfaces.
     pub subnets: Vec<(IpNet, String)>,
+    /// What is on the link of each interface that has leases, by its name.
+    pub links: BTreeMap<String, Subnets>,
     /// Addresses of nodes and gateways.
     pub hosts: BTreeSet<IpAddr>,
     /// Addresses of the control plane, of Services that are not leased, and of other instances of this program.
@@ -125,6 +128,12 @@ pub struct DhcpPlan {
 }
 
 impl DhcpPlan {
+    /// Returns the subnets of the interface of `wanted`.
+    pub(super) fn subnets_of(&self, wanted: &WantedLease) -> Subnets {
+        let parent = wanted.parent.as_ref().ok();
+        parent.and_then(|parent| self.links.get(&parent.name)).cloned().unwrap_or_default()
+    }
+
     /// Returns whether `address` of `record` was leased on another network than the one that `wanted` is on now.
     pub(super) fn is_of_other_network(
         &self,

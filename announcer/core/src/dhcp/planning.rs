@@ -106,6 +106,12 @@ pub(crate) fn plan<'a>(
         let interface = resolver.control_plane_interface(Some(&group.0));
         planned.leases.insert(spec.mac, wanted_lease(dhcp, spec, interface, Some(group), state));
     }
+    for parent in planned.leases.values().flat_map(|lease| &lease.parent) {
+        if !planned.links.contains_key(&parent.name) {
+            let prefixes = state.network.link_prefixes(&InterfaceName(parent.name.clone()));
+            planned.links.insert(parent.name.clone(), prefixes.into());
+        }
+    }
     if planned.leases.values().any(|lease| lease.is_holder) {
         let (hosts, of_instances) = host_addresses(dhcp, &planned, state);
         planned.hosts = hosts;

@@ -1,4 +1,5 @@
 mod arp_budget;
+mod many_leases;
 
 use super::frames::{Incoming, Outgoing};
 use super::*;
@@ -118,7 +119,8 @@ fn dhcpv6_address_is_the_asked_one_else_a_global_one() {
     let association = option(3, &[&[0, 0, 0, 1][..], &[0; 8], &lifetimes.concat()].concat());
     let options = [option(1, &[1]), option(2, &[2]), option(82, &[0, 0, 0, 90]), association];
     let message = v6::decode(&[vec![7, 0, 0, 1], options.concat()].concat(), MAC).unwrap();
-    let chosen = [None, Some(local), Some(old)].map(|asked| match message.reply_for(asked) {
+    let reply_for = |asked| message.reply_for(|address| Some(address) == asked);
+    let chosen = [None, Some(local), Some(old)].map(|asked| match reply_for(asked) {
         Reply::Ack(grant) => grant.address,
         other => panic!("{other:?}"),
     });
@@ -167,6 +169,14 @@ fn reply_v6(in_association: &[u8]) -> Option<Reply> {
     let association = option(3, &[&[0, 0, 0, 1][..], &[0; 8], in_association].concat());
     v6::decode(&[vec![7, 0, 0, 1], option(1, &[1]), option(2, &[2]), association].concat(), MAC)
         .map(|message| message.reply)
+}
+
+#[test]
+fn dhcpv6_address_without_preferred_lifetime_is_deprecated() {
+    for (preferred, expected) in [(0, true), (100, false)] {
+        let Some(Reply::Ack(grant)) = reply_v6(&address(preferred, 200, &[])) else { panic!() };
+        assert_eq!(grant.is_deprecated, expected);
+    }
 }
 
 #[test]

@@ -141,7 +141,12 @@ fn decode_address(address: &IAAddr, t1: u32, t2: u32) -> Option<Reply> {
         return Some(Reply::nak(b"lifetime of zero"));
     }
     let base = if preferred_life == 0 { valid_life } else { preferred_life };
-    Some(Reply::ack(Vip::new(addr.into()).ok()?, valid_life, t1, t2, base / 2, base - base / 5))
+    let address = Vip::new(addr.into()).ok()?;
+    let mut reply = Reply::ack(address, valid_life, t1, t2, base / 2, base - base / 5);
+    if let Reply::Ack(grant) = &mut reply {
+        grant.is_deprecated = preferred_life == 0;
+    }
+    Some(reply)
 }
 
 pub(super) fn decode(octets: &[u8], next_hop: MacAddress) -> Option<ServerMessage> {

@@ -1,3 +1,5 @@
+mod subnet_changes;
+
 use super::*;
 use MessageKind::*;
 

@@ -1,0 +1,257 @@
+use super::*;
+use crate::model::on_link::{LinkPrefixes, PrefixState};
+use Family::{V4, V6};
+
+const OLD: &str = "192.0.2.0/24 2001:db8::/64 fd00::/64";
+const ADDED: &str = "192.0.2.0/24 198.51.100.0/24 2001:db8::/64 2001:db8:b::/64 fd00::/64";
+const REPLACED: &str = "198.51.100.0/24 2001:db8:b::/64 fd00::/64";
+const RENUMBERED: &str = "-2001:db8::/64 2001:db8:b::/64 fd00::/64";
+const WITHOUT_UPLINK: &str = "-2001:db8::/64 fd00::/64";
+
+/// Parses subnets, of which those after a minus are deprecated.
+fn subnets(text: &str) -> Subnets {
+    let prefixes = text.split_whitespace().map(|word| match word.strip_prefix('-') {
+        Some(subnet) => (subnet.parse().unwrap(), PrefixState::Deprecated),
+        None => (word.parse().unwrap(), PrefixState::Preferred),
+    });
+    prefixes.collect::<LinkPrefixes>().into()
+}
+
+fn new_address(family: Family) -> Vip {
+    if family == V4 { "198.51.100.7" } else { "2001:db8:b::7" }.parse().unwrap()
+}
+
+fn offer(address: Vip) -> Reply {
+    Reply::Offer { address, preference: 255 }
+}
+
+/// A client whose lease was confirmed among the subnets `text`, and which has sent nothing since.
+fn confirmed(family: Family, text: &str) -> Fixture {
+    let mut fixture = Fixture::running(family);
+    fixture.client = fixture.client.with_subnets(subnets(text));
+    fixture.reply(ack(family));
+    fixture.sent.clear();
+    fixture.now = at(10);
+    fixture
+}
+
+/// A client that takes a lease over among the subnets `text`.
+fn started(family: Family, text: &str) -> Fixture {
+    let lease = Fixture::running(family).client.lease.unwrap();
+    let client = Client::new(family, Start::TakenOver(lease), Time::START, 3, 1);
+    let mut fixture =
+        Fixture { client: client.with_subnets(subnets(text)), now: Time::START, sent: Vec::new() };
+    fixture.run_until(1);
+    fixture
+}
+
+fn change(fixture: &mut Fixture, text: &str) {
+    fixture.client.change_subnets(subnets(text), fixture.now);
+    let frames = fixture.client.handle_timeout(fixture.now);
+    fixture.note(frames);
+}
+
+fn reply_of_other(fixture: &mut Fixture, reply: Reply) {
+    fixture.input(Input::Replied(server(2), reply, None));
+}
+
+/// Runs until `seconds`, with another server that refuses whatever it is asked.
+fn run_refused_until(fixture: &mut Fixture, seconds: u64) {
+    reply_of_other(fixture, Reply::nak(b"wrong network"));
+    while fixture.client.next_timeout().is_some_and(|due| due <= at(seconds)) {
+        fixture.step();
+        reply_of_other(fixture, Reply::nak(b"wrong network"));
+    }
+}
+
+fn leased(fixture: &Fixture) -> Option<Vip> {
+    fixture.client.lease().map(|lease| lease.address)
+}
+
+#[test]
+fn added_subnet_costs_one_confirmation() {
+    for family in [V4, V6] {
+        let mut fixture = confirmed(family, OLD);
+        change(&mut fixture, ADDED);
+        fixture.reply(ack(family));
+        fixture.run_until(700);
+        assert_eq!((fixture.times(Confirm), fixture.sent.len()), (vec![10.], 1));
+        assert_eq!(leased(&fixture), Some(address(family)));
+    }
+}
+
+#[test]
+fn changes_that_say_nothing_about_the_lease_send_nothing() {
+    for (family, steps) in [
+        (V4, ["192.0.2.0/24 2001:db8:b::/64", OLD]),
+        (V4, ["", OLD]),
+        (V6, ["", OLD]),
+        (V6, ["2001:db8::/64 fd00:1::/64", OLD]),
+        (V6, [WITHOUT_UPLINK, OLD]),
+        (V6, ["fd00::/64", OLD]),
+    ] {
+        let mut fixture = confirmed(family, OLD);
+        for (text, until) in steps.into_iter().zip([300, 700]) {
+            change(&mut fixture, text);
+            fixture.run_until(until);
+        }
+        assert_eq!(fixture.sent, [], "{steps:?}");
+    }
+}
+
+#[test]
+fn nak_of_own_server_counts_at_once() {
+    let mut fixture = confirmed(V6, OLD);
+    change(&mut fixture, ADDED);
+    fixture.reply(Reply::nak(b""));
+    assert_eq!(leased(&fixture), None);
+}
+
+#[test]
+fn nak_of_other_server_counts_after_silence_outside_all_subnets() {
+    for family in [V4, V6] {
+        let mut changed = confirmed(family, OLD);
+        change(&mut changed, REPLACED);
+        for (mut fixture, start) in [(changed, 10), (started(family, REPLACED), 0)] {
+            run_refused_until(&mut fixture, start + 7);
+            assert_eq!(leased(&fixture), Some(address(family)));
+            fixture.run_until(start + 9);
+            let refused = Problem::Nak(address(family), "wrong network".to_owned());
+            assert_eq!((leased(&fixture), fixture.client.problem()), (None, Some(&refused)));
+        }
+    }
+}
+
+#[test]
+fn nak_of_other_server_does_not_count_if_own_one_answers() {
+    for (family, answer) in [(V4, ack(V4)), (V6, ack(V6)), (V6, Reply::Success)] {
+        let mut fixture = started(family, REPLACED);
+        reply_of_other(&mut fixture, Reply::nak(b""));
+        fixture.reply(answer);
+        fixture.run_until(9);
+        assert_eq!(leased(&fixture), Some(address(family)));
+        assert!(fixture.times(Discover).is_empty());
+    }
+}
+
+#[test]
+fn nak_of_other_server_does_not_count_inside_a_subnet_or_without_any() {
+    for (family, text) in [
+        (V4, OLD),
+        (V4, ADDED),
+        (V4, "2001:db8:b::/64"),
+        (V6, ADDED),
+        (V6, RENUMBERED),
+        (V6, "fd00::/64"),
+        (V6, ""),
+    ] {
+        let mut changed = confirmed(family, OLD);
+        change(&mut changed, text);
+        for mut fixture in [changed, started(family, text)] {
+            run_refused_until(&mut fixture, 700);
+            assert_eq!(leased(&fixture), Some(address(family)), "{text}");
+        }
+    }
+}
+
+#[test]
+fn silent_servers_cost_no_lease_and_are_asked_in_eight_rounds() {
+    for family in [V4, V6] {
+        let mut fixture = confirmed(family, OLD);
+        change(&mut fixture, REPLACED);
+        fixture.run_until(790);
+        let mut rounds = fixture.messages(Confirm);
+        rounds.dedup_by_key(|(_, message)| message.xid);
+        assert_eq!(rounds.len(), 8);
+        assert!(fixture.sent.iter().all(|(at, _)| *at < 400.));
+        assert_eq!((leased(&fixture), fixture.client.problem()), (Some(address(family)), None));
+    }
+}
+
+#[test]
+fn lease_inside_a_subnet_is_never_discovered_again() {
+    let mut fixture = confirmed(V4, OLD);
+    change(&mut fixture, ADDED);
+    fixture.run_until(1_500);
+    assert!(fixture.times(Discover).is_empty());
+}
+
+#[test]
+fn offer_in_a_new_subnet_replaces_a_lease_that_nobody_refuses() {
+    for (family, text) in [(V4, REPLACED), (V6, REPLACED), (V6, RENUMBERED)] {
+        let mut fixture = confirmed(family, OLD);
+        change(&mut fixture, text);
+        fixture.run_until(18);
+        assert_eq!(fixture.messages(Discover)[0].1.address, None);
+        let elsewhere = if family == V4 { "203.0.113.7" } else { "fd00::7" }.parse().unwrap();
+        for useless in [offer(address(family)), offer(elsewhere), Reply::NoAddresses] {
+            reply_of_other(&mut fixture, useless);
+        }
+        assert_eq!((leased(&fixture), fixture.client.problem()), (Some(address(family)), None));
+        reply_of_other(&mut fixture, offer(new_address(family)));
+        reply_of_other(&mut fixture, Reply::ack(new_address(family), 1_600, 0, 0, 800, 1_400));
+        assert_eq!(count_probes_until_bound(&mut fixture), 3);
+        assert_eq!(leased(&fixture), Some(new_address(family)));
+        assert_eq!(fixture.client.next_timeout(), Some(at(818)));
+    }
+}
+
+#[test]
+fn renewed_lease_is_replaced_if_the_link_or_the_server_deprecates_it() {
+    for (text, is_deprecated, searches) in
+        [(RENUMBERED, false, true), (ADDED, true, true), (WITHOUT_UPLINK, true, false)]
+    {
+        let mut fixture = confirmed(V6, OLD);
+        change(&mut fixture, text);
+        while fixture.client.xid().is_none() {
+            fixture.step();
+        }
+        let Reply::Ack(grant) = ack(V6) else { panic!() };
+        fixture.reply(Reply::Ack(Grant { is_deprecated, ..grant }));
+        assert_eq!(fixture.times(Discover).len(), usize::from(searches), "{text}");
+        assert_eq!(fixture.client.wants(new_address(V6)), searches);
+        assert!(!fixture.client.wants(address(V6)));
+        assert_eq!(leased(&fixture), Some(address(V6)));
+    }
+}
+
+#[test]
+fn new_holder_does_not_confirm_while_the_uplink_is_lost() {
+    let mut fixture = started(V6, WITHOUT_UPLINK);
+    fixture.run_until(700);
+    assert_eq!(fixture.sent, []);
+    change(&mut fixture, RENUMBERED);
+    assert_eq!(fixture.times(Confirm).len(), 1);
+}
+
+#[test]
+fn unique_local_address_replaces_a_refused_global_one_only_after_a_wait() {
+    let mut fixture = confirmed(V6, OLD);
+    change(&mut fixture, RENUMBERED);
+    fixture.reply(Reply::nak(b""));
+    while fixture.times(Request).is_empty() {
+        fixture.step();
+        fixture.reply(offer("fd00::7".parse().unwrap()));
+    }
+    assert!((21. ..30.).contains(&fixture.times(Request)[0]), "{:?}", fixture.sent);
+}
+
+#[test]
+fn flapping_subnet_is_confirmed_once_in_five_seconds() {
+    let mut fixture = confirmed(V4, OLD);
+    for second in 10..30 {
+        fixture.now = at(second);
+        change(&mut fixture, if second % 2 == 0 { ADDED } else { OLD });
+        fixture.reply(ack(V4));
+    }
+    assert_eq!(fixture.times(Confirm), [10., 15., 20., 25.]);
+}
+
+#[test]
+fn client_without_a_lease_asks_at_once_in_a_new_subnet() {
+    let mut fixture = Fixture::new(V6, Start::New(None));
+    fixture.run_until(3_000);
+    fixture.now = at(3_000);
+    change(&mut fixture, OLD);
+    assert_eq!(fixture.times(Discover).last(), Some(&3_000.));
+}
