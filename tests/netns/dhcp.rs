@@ -5,5 +5,6 @@ mod control_plane;
 mod edits;
 mod faults;
 pub(crate) mod fixture;
+mod network_changes;
 mod servers;
 mod walk;
