@@ -78,10 +78,15 @@ fn is_remote(node: &Node, interface: &InterfaceName, state: &State, config: &Con
         theirs.in_scope(&SubnetScope::Any).any(|their| subnet.contains(&their))
             || node.addresses.iter().any(|ip| subnet.contains(ip))
     });
+    if is_in_own_subnet {
+        return false;
+    }
     let has_our_subnet = state.network.other_addresses().iter().any(|address| {
-        address.interface == *interface && theirs.covers(address.ip.into(), &SubnetScope::Any)
+        address.interface == *interface
+            && !address.may_be_vip()
+            && theirs.covers(address.ip.into(), &SubnetScope::Any)
     });
-    !is_in_own_subnet && !has_our_subnet
+    !has_our_subnet
 }
 
 /// Returns the neighbors of a node that needs hellos for Services, and hears none at all.
