@@ -85,6 +85,7 @@ impl LinkName {
             Reason::NodeUnknown | Reason::InterfaceIgnored | Reason::NoNodes => Self::Candidates,
             Reason::OutsideSubnets
             | Reason::PrefixDeprecated
+            | Reason::OwnerLacksSubnet
             | Reason::NoDefaultRoute
             | Reason::NoBGPPeer
             | Reason::RouteIgnored

@@ -53,6 +53,7 @@ pub enum Reason {
     AddressConflict,
     OutsideSubnets,
     PrefixDeprecated,
+    OwnerLacksSubnet,
     UnknownAnnotation,
     AddressShared,
     DSRUnavailable,
@@ -187,6 +188,7 @@ impl Impact {
             | Reason::NotAnnounced
             | Reason::AddressConflict
             | Reason::PrefixDeprecated
+            | Reason::OwnerLacksSubnet
             | Reason::EgressUnavailable
             | Reason::EgressNetworkUnknown
             | Reason::EgressPortsExhausted

@@ -83,9 +83,9 @@ async fn ipv4_address_follows_its_pod_to_a_node_without_the_prefix() -> Result<(
 
     segment.set_endpoints("web", &names(&["n2"])).await?;
     connect_to(&segment, address, "n2").await?;
-    let message = await_true_condition(&web, "OutsideSubnets").await?;
+    let message = await_true_condition(&web, "OwnerLacksSubnet").await?;
     ensure!(message.contains("2001:db8:a::64 is announced by node n2"), "{message}");
-    web.event("OutsideSubnets", LATER).await?;
+    web.event("OwnerLacksSubnet", LATER).await?;
 
     segment.set_endpoints("web", &names(&["n1", "n2"])).await?;
     connect_to(&segment, address, "n1").await?;

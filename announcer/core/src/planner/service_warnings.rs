@@ -120,7 +120,7 @@ pub(super) fn warnings(
                 .filter(|_| is_responsible)
                 .map(ServiceWarning::NotAnnounced),
             is_responsible.then(|| features.missing_route(eligible, state, config)).flatten(),
-            is_owner.then(|| missing_subnet_warning(eligible, state, config)).flatten(),
+            is_owner.then(|| missing_subnet_warning(eligible, planner_state, config)).flatten(),
             (unknown_node && needs_node).then(|| ServiceWarning::NodeUnknown(config.node.clone())),
         ];
         add(eligible.service, &mut warnings.into_iter().flatten());

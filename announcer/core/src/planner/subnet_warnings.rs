@@ -5,7 +5,6 @@ use crate::model::eligible_service::EligibleService;
 use crate::model::interface::InterfaceName;
 use crate::model::on_link::{AddressLocation, locate};
 use crate::model::problems::ServiceWarning;
-use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::state::PlannerState;
 use types::address::{Family, Vip};
@@ -100,12 +99,14 @@ fn outside_subnets_warning(
 }
 
 /// Returns the warning for an address whose subnet other nodes have, and this owner lacks. The addresses
-/// of a Service stay together, so the subnet of another one has brought it here.
+/// of a Service stay together, so the subnet of another one has brought it here. The reason is not
+/// `OutsideSubnets`, because another owner would do, and the cloud provider must not replace the address.
 pub(super) fn missing_subnet_warning(
     eligible: &EligibleService<'_>,
-    state: &State,
+    all: &PlannerState,
     config: &Config,
 ) -> Option<ServiceWarning> {
+    let state = &all.common;
     let (interface, _) = eligible.group.as_ref()?;
     let (choice, _) = &eligible.placement.group;
     let (required, scope) = choice.required_subnet()?;
@@ -115,18 +116,22 @@ pub(super) fn missing_subnet_warning(
     if eligible.announcement().has_routes() || !own.covers(required, scope) {
         return None;
     }
-    let mut outside =
-        eligible.vips().filter(|vip| state.network.on_link(interface, vip.ip()).is_none());
+    let mut outside = eligible.vips().filter(|vip| {
+        let location = locate(&state.network, interface, vip.ip());
+        matches!(location, AddressLocation::Outside | AddressLocation::OnOtherLink(_))
+    });
     // An address in the subnet of no node has another warning.
     let (vip, subnet) = outside.find_map(|vip| Some((vip, known.smallest_subnet(vip, scope)?)))?;
     let remedy = match eligible.eligible_nodes {
         EligibleNodes::Only(_) => "run the pods on nodes with an address in that subnet",
         EligibleNodes::All | EligibleNodes::Preferred(_) => "give that node an address there",
     };
-    let message = format!(
-        "{vip} is announced by node {node}, which has no address in {subnet}, so clients may not reach it: {remedy}, or \
-         correct the pool if the subnet is gone"
+    let mut message = format!(
+        "{vip} is announced by node {node}, which has no address in {subnet}, so clients may not reach it: {remedy}"
     );
-    let message = state.cluster.pools.with_command(&message, eligible.service);
-    Some(ServiceWarning::OfFeature { reason: Reason::OutsideSubnets, message })
+    if !all.features.is_leased(&eligible.service.key, vip) {
+        message.push_str(", or correct the pool if the subnet is gone");
+        message = state.cluster.pools.with_command(&message, eligible.service);
+    }
+    Some(ServiceWarning::OfFeature { reason: Reason::OwnerLacksSubnet, message })
 }

@@ -32,4 +32,4 @@ steps:
       - {owned: {eth0: {default: [], 192.0.2.10: [192.0.2.10, "2001:db8:a::10"]}}}
     plan:
       candidates: {192.0.2.10: {n1: healthy, n2: healthy}}
-      warnings: {shop/web: {reason: OutsideSubnets, mentions: "2001:db8:a::10 is announced by node n1, which has no address in 2001:db8:a::/64"}}
+      warnings: {shop/web: {reason: OwnerLacksSubnet, mentions: "2001:db8:a::10 is announced by node n1, which has no address in 2001:db8:a::/64"}}

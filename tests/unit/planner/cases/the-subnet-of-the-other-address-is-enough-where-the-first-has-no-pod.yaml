@@ -15,7 +15,7 @@ steps:
     plan:
       candidates: {192.0.2.10: {n1: healthy}}
       vips: {eth0: {default: [], 192.0.2.10: [192.0.2.10, "2001:db8:a::10"]}}
-      warnings: {shop/web: {reason: OutsideSubnets, mentions: "2001:db8:a::10 is announced by node n1, which has no address in 2001:db8:a::/64"}}
+      warnings: {shop/web: {reason: OwnerLacksSubnet, mentions: "2001:db8:a::10 is announced by node n1, which has no address in 2001:db8:a::/64"}}
   - given:
       - kind: Service
         metadata: {namespace: shop, name: web, annotations: {kube-vip.io/loadbalancerIPs: "2001:db8:a::10,192.0.2.10"}}
@@ -23,7 +23,7 @@ steps:
     plan:
       candidates: {192.0.2.10: {n1: healthy}}
       vips: {eth0: {default: [], 192.0.2.10: [192.0.2.10, "2001:db8:a::10"]}}
-      warnings: {shop/web: {reason: OutsideSubnets, mentions: "2001:db8:a::10 is announced by node n1, which has no address in 2001:db8:a::/64"}}
+      warnings: {shop/web: {reason: OwnerLacksSubnet, mentions: "2001:db8:a::10 is announced by node n1, which has no address in 2001:db8:a::/64"}}
   - given:
       - {endpoints: {shop/web: [n1, n2]}}
       - {owned: {eth0: {default: []}}}
