@@ -157,7 +157,9 @@ async fn pages_of_the_program_are_locked_once_they_are_used() -> Result<()> {
 
     let pid = segment.announcer("n1")?.pid()?;
     let maps = std::fs::read_to_string(format!("/proc/{pid}/smaps"))?;
-    let mut from_code = maps.lines().skip_while(|line| !line.contains(" r-xp "));
+    // The vDSO is code, too, and cannot be locked. Now and then the kernel maps it below the program.
+    let is_program = |line: &str| line.contains(" r-xp ") && !line.ends_with("[vdso]");
+    let mut from_code = maps.lines().skip_while(|line| !is_program(line));
     let flags = from_code.find(|line| line.starts_with("VmFlags:")).unwrap_or_default();
     ensure!(flags.contains(" lo "), "the code is not locked: {flags}");
     Ok(())
