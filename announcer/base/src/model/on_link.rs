@@ -72,7 +72,8 @@ const fn state_by(address: &HostAddress) -> PrefixState {
 }
 
 /// Returns the longest of `prefixes` that contains `ip`.
-pub(crate) fn longest_match(prefixes: &LinkPrefixes, ip: IpAddr) -> Option<(IpNet, PrefixState)> {
+#[must_use]
+pub fn longest_match(prefixes: &LinkPrefixes, ip: IpAddr) -> Option<(IpNet, PrefixState)> {
     let containing = prefixes.iter().filter(|(prefix, _)| prefix.contains(&ip));
     let (prefix, state) = containing.max_by_key(|(prefix, _)| prefix.prefix_len())?;
     Some((*prefix, *state))

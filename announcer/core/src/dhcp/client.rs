@@ -114,6 +114,8 @@ pub enum Problem {
     Conflict(Vip, AddressUser),
     /// The answer cannot be used.
     Unusable(&'static str),
+    /// The leased address is in no subnet of the interface, and no server confirms or replaces it.
+    Abandoned(Vip),
     /// T2 has passed.
     NotRenewed(Vip),
     /// The lease is over.
@@ -266,6 +268,9 @@ impl Client {
         if is_concerned {
             self.check.schedule(at);
         }
+        if self.position() != Some(Position::Outside) {
+            self.clear_abandoned();
+        }
         // The server could only refuse the lease, or replace it by a worse one.
         if self.position().is_some_and(Position::lacks_subnet) {
             if self.check.is_running() {
@@ -355,6 +360,16 @@ impl Client {
         self.lease.as_ref().map(|lease| self.subnets.position(lease.address))
     }
 
+    /// Returns whether `message` requests the address that is to replace the leased one.
+    fn requests_replacement(&self, message: &ClientMessage) -> bool {
+        message.kind == MessageKind::Request
+            && self.lease.as_ref().is_some_and(|lease| message.address != Some(lease.address))
+    }
+
+    fn clear_abandoned(&mut self) {
+        self.problem.take_if(|problem| matches!(problem, Problem::Abandoned(_)));
+    }
+
     fn next_random(&mut self) -> u32 {
         self.random = self.random.wrapping_add(1);
         u32::try_from(hash64(&self.random.to_be_bytes()) >> 32).unwrap_or_default()
@@ -389,8 +404,13 @@ impl Client {
         self.begin_exchange(MessageKind::Discover, at, self.last_address.or(self.requested), None);
     }
 
-    /// Looks for an address in another subnet, and uses the leased one until a server offers that.
+    /// Looks for an address in another subnet, once in a round. The leased one is used until the new one is probed: without an
+    /// address, a Service may get another holder, which would ask for the old one again.
     fn search(&mut self, now: Time) {
+        if self.check.has_searched() {
+            self.end_round(now);
+            return;
+        }
         self.check.begin_search();
         self.begin_exchange(MessageKind::Discover, now, None, None);
     }
@@ -399,7 +419,8 @@ impl Client {
     fn check_due_at(&self) -> Option<Time> {
         let is_asking = matches!(&self.state, State::Exchange(exchange)
             if exchange.sent > 0 && matches!(exchange.message.kind, MessageKind::Discover | MessageKind::Request));
-        self.check.due_at().filter(|_| self.lease.is_some() || is_asking)
+        let is_settled = self.lease.is_some() && self.probed_address().is_none();
+        self.check.due_at().filter(|_| is_settled || is_asking)
     }
 
     fn begin_check(&mut self, now: Time) {
@@ -416,24 +437,44 @@ impl Client {
 
     /// Goes on after an exchange of a round that has not renewed or replaced `lease`.
     fn continue_check(&mut self, now: Time, kind: MessageKind, lease: Lease) {
-        let position = self.subnets.position(lease.address);
-        let is_abandoned = position == Position::Outside && !self.check.has_own_server_answered();
+        let is_abandoned = self.is_abandoned();
         if kind == MessageKind::Confirm {
-            // A server that has forgotten the lease answers this, too.
-            let kind =
-                if self.family == Family::V4 { MessageKind::Request } else { MessageKind::Renew };
-            self.begin_exchange(kind, now, Some(lease.address), Some(lease.server));
+            self.ask_own_server(now);
         } else if is_abandoned && let Some(text) = self.check.other_nak() {
             self.restart(now, Problem::Nak(lease.address, text));
-        } else if kind != MessageKind::Discover
-            && (is_abandoned || position == Position::Deprecated)
+        } else if is_abandoned
+            || self.position() == Some(Position::Deprecated)
+            || self.check.is_search_interrupted()
         {
             // A server that is not authoritative refuses nothing, but makes an offer.
             self.search(now);
         } else {
-            self.check.repeat_later(now);
-            self.state = State::Bound;
+            self.end_round(now);
         }
+    }
+
+    /// Returns whether the leased address is in no subnet, and its server has been silent in this round.
+    fn is_abandoned(&self) -> bool {
+        self.position() == Some(Position::Outside) && !self.check.has_own_server_answered()
+    }
+
+    /// Asks for the lease in a way that its server also answers if it has forgotten it.
+    fn ask_own_server(&mut self, now: Time) {
+        let kind =
+            if self.family == Family::V4 { MessageKind::Request } else { MessageKind::Renew };
+        let server = self.lease.as_ref().map(|lease| lease.server.clone());
+        self.begin_exchange(kind, now, self.last_address, server);
+    }
+
+    /// Ends a round that has neither confirmed nor replaced the lease.
+    fn end_round(&mut self, now: Time) {
+        if self.is_abandoned()
+            && let Some(lease) = &self.lease
+        {
+            self.problem.get_or_insert(Problem::Abandoned(lease.address));
+        }
+        self.check.repeat_later(now);
+        self.state = State::Bound;
     }
 
     /// Returns whether the DHCPv6 lease of `grant` has no future, although its server renews it.
@@ -479,9 +520,6 @@ impl Client {
     }
 
     fn request(&mut self, now: Time, discover: &Exchange, address: Vip, server: Server) {
-        // A lease that was kept during a search ends here.
-        self.lease = None;
-        self.check.finish();
         self.begin_exchange(MessageKind::Request, now, Some(address), Some(server));
         // In DHCPv4 both messages are one transaction.
         if let (Family::V4, State::Exchange(request)) = (self.family, &mut self.state) {
@@ -498,6 +536,7 @@ impl Client {
             self.search(now);
             return;
         }
+        let ends_search = self.check.has_searched();
         self.check.finish();
         match user {
             Some(user) if !is_renewal => self.decline(now, lease, user),
@@ -509,7 +548,9 @@ impl Client {
                 }
             }
             _ => {
-                self.lease = None;
+                if !ends_search {
+                    self.lease = None;
+                }
                 self.state =
                     State::Probing(Probing { lease, sent: 0, next_at: now, answered_by: None });
             }
@@ -526,9 +567,13 @@ impl Client {
     ) {
         use MessageKind::{Confirm, Decline, Discover, Rebind, Release, Renew, Request};
         let ClientMessage { kind, address, .. } = exchange.message;
-        if self.lease.as_ref().is_some_and(|lease| lease.server.id == server.id) {
+        let is_own_server = self.lease.as_ref().is_some_and(|lease| lease.server.id == server.id);
+        let has_server_returned = is_own_server && self.is_abandoned();
+        let is_replacing = self.requests_replacement(&exchange.message);
+        if is_own_server {
             self.check.note_own_answer();
-        } else if let Reply::Nak(text) = &reply {
+            self.clear_abandoned();
+        } else if !is_replacing && let Reply::Nak(text) = &reply {
             self.check.note_other_nak(text);
         }
         // Other servers see a broadcast, too, and an authoritative one refuses what is not its own.
@@ -544,9 +589,17 @@ impl Client {
         match (kind, reply, address) {
             (Decline | Release, ..) => self.end_exchange(now, kind),
             // That confirms the network only. A renewal shows whether the server has the lease.
-            (Confirm, Reply::Success, _) => {
-                let own = self.lease.as_ref().map(|lease| lease.server.clone());
-                self.begin_exchange(Renew, now, address, own);
+            (Confirm, Reply::Success, _) => self.ask_own_server(now),
+            // The router may have lost its uplink before this node has started.
+            (Confirm, Reply::Nak(_), Some(address))
+                if self.subnets.lacks_global_prefix(address) =>
+            {
+                self.state = State::Bound;
+            }
+            // It has missed the questions of this round, and may serve a second subnet of the segment.
+            (Discover, Reply::Offer { .. }, _) if has_server_returned => {
+                self.check.interrupt_search();
+                self.ask_own_server(now);
             }
             (Discover, Reply::Offer { address, .. }, _)
                 if self.ignores_offer(now, &exchange, address) => {}
@@ -560,6 +613,7 @@ impl Client {
             }
             // A search that finds nothing is no problem of the lease that it keeps.
             (Discover, ..) if self.lease.is_some() => {}
+            (Request, Reply::Nak(_) | Reply::NoAddresses, _) if is_replacing => self.end_round(now),
             (Request, Reply::NoAddresses, _) => self.restart(now, Problem::PoolEmpty),
             (_, Reply::NoAddresses, _) => self.problem = Some(Problem::PoolEmpty),
             (_, Reply::Unusable(why), _) => self.problem = Some(Problem::Unusable(why)),
@@ -594,8 +648,7 @@ impl Client {
             MessageKind::Decline => self.discover(now + RATE_LIMIT_INTERVAL),
             // A server that is not authoritative is silent about a lease that it does not have, and answers a request for it.
             MessageKind::Confirm if self.family == Family::V4 && self.lease.is_some() => {
-                let server = self.lease.as_ref().map(|lease| lease.server.clone());
-                self.begin_exchange(MessageKind::Request, now, self.last_address, server);
+                self.ask_own_server(now);
             }
             _ if self.lease.is_some() => self.state = State::Bound,
             MessageKind::Request => {
@@ -623,6 +676,10 @@ impl Client {
         let lease = self.lease.as_ref()?;
         match exchange.message.kind {
             MessageKind::Discover => Some(exchange.started_at + SEARCH_TIMEOUT),
+            // In DHCPv4 its time counts from the beginning of the search.
+            _ if self.requests_replacement(&exchange.message) => {
+                Some(exchange.started_at + SEARCH_TIMEOUT + CHECK_TIMEOUT)
+            }
             _ if self.check.is_running() => Some(exchange.started_at + CHECK_TIMEOUT),
             MessageKind::Confirm if self.family == Family::V6 => {
                 Some(lease.renew_at.min(exchange.started_at + CONFIRM_DURATION_V6))
@@ -758,19 +815,19 @@ impl Client {
 
     fn release(&mut self, now: Time) {
         match (self.lease.take(), std::mem::replace(&mut self.state, State::Released)) {
-            (Some(lease), _) | (None, State::Probing(Probing { lease, .. })) => {
+            // The acknowledgement may be on its way.
+            (_, State::Exchange(Exchange { message, .. }))
+                if message.kind == MessageKind::Request =>
+            {
+                self.begin_exchange(MessageKind::Release, now, message.address, message.server);
+            }
+            (_, State::Probing(Probing { lease, .. })) | (Some(lease), _) => {
                 self.begin_exchange(
                     MessageKind::Release,
                     now,
                     Some(lease.address),
                     Some(lease.server),
                 );
-            }
-            // The acknowledgement may be on its way.
-            (None, State::Exchange(Exchange { message, .. }))
-                if message.kind == MessageKind::Request =>
-            {
-                self.begin_exchange(MessageKind::Release, now, message.address, message.server);
             }
             _ => {}
         }

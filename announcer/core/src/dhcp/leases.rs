@@ -652,6 +652,10 @@ fn problem_message(
         Problem::Unusable(why) => {
             format!("{family}: ignoring the answer of the DHCP server: {why}")
         }
+        Problem::Abandoned(address) => format!(
+            "{address} is in no subnet of the nodes, and no DHCP server confirms or replaces it; \
+             check the DHCP server of the router"
+        ),
         Problem::NotRenewed(address) => {
             format!("the DHCP server has not renewed the lease of {address}, check that it runs")
         }

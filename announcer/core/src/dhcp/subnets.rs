@@ -1,6 +1,6 @@
 //! What the subnets of an interface say about an address that was leased there.
 
-use crate::model::on_link::{LinkPrefixes, PrefixState};
+use crate::model::on_link::{LinkPrefixes, PrefixState, longest_match};
 use ipnet::IpNet;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -45,9 +45,7 @@ impl From<LinkPrefixes> for Subnets {
 
 impl Subnets {
     pub(super) fn position(&self, address: Vip) -> Position {
-        let containing = self.0.iter().filter(|(subnet, _)| subnet.contains(&address.ip()));
-        let longest = containing.max_by_key(|(subnet, _)| subnet.prefix_len());
-        let state = longest.map(|(_, state)| *state);
+        let state = longest_match(&self.0, address.ip()).map(|(_, state)| state);
         match (state, self.has_replacement(address)) {
             (Some(PrefixState::Preferred), _) => Position::Preferred,
             (Some(PrefixState::Deprecated), true) => Position::Deprecated,
@@ -65,6 +63,13 @@ impl Subnets {
     /// Returns whether `new` is in such a subnet.
     pub(super) fn can_replace(&self, address: Vip, new: Vip) -> bool {
         self.replacements(address).any(|subnet| subnet.contains(&new.ip()))
+    }
+
+    /// Returns whether `address` is global, and the only preferred prefixes are unique local ones.
+    pub(super) fn lacks_global_prefix(&self, address: Vip) -> bool {
+        let mut preferred = self.preferred(address.family()).peekable();
+        preferred.peek().is_some()
+            && preferred.all(|subnet| loses_global_reach(address.ip(), subnet.addr()))
     }
 
     /// Returns whether the change from `before` is a reason to confirm a lease of `address`.

@@ -16,12 +16,23 @@ const MIN_ROUND_INTERVAL: Duration = Duration::from_secs(5);
 const REPEAT: Backoff = Backoff { first: Duration::from_secs(2), max: Duration::from_secs(128) };
 const MAX_REPEATS: u32 = 7;
 
+/// How far a round is with its search for an offer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+enum Search {
+    #[default]
+    NotBegun,
+    Begun,
+    /// It waits while the lease's own server is asked once more.
+    Interrupted,
+}
+
 /// What a round has shown so far.
 #[derive(Debug, Clone, Default)]
 struct Round {
     /// The text of another server's NAK.
     other_nak: Option<String>,
     has_own_server_answered: bool,
+    search: Search,
 }
 
 /// The rounds of one client.
@@ -62,9 +73,25 @@ impl SubnetCheck {
         self.round = Some(Round::default());
     }
 
-    /// Lets a search belong to the round that runs, or else be one by itself.
+    /// Lets a search belong to the round that runs. Outside a round it follows a renewal, and is one by itself.
     pub(super) fn begin_search(&mut self) {
-        self.round.get_or_insert_default();
+        let after_renewal = Round { has_own_server_answered: true, ..Round::default() };
+        self.round.get_or_insert(after_renewal).search = Search::Begun;
+    }
+
+    pub(super) fn interrupt_search(&mut self) {
+        if let Some(round) = &mut self.round {
+            round.search = Search::Interrupted;
+        }
+    }
+
+    pub(super) fn is_search_interrupted(&self) -> bool {
+        self.round.as_ref().is_some_and(|round| round.search == Search::Interrupted)
+    }
+
+    /// Returns whether this round has had its one search.
+    pub(super) fn has_searched(&self) -> bool {
+        self.round.as_ref().is_some_and(|round| round.search == Search::Begun)
     }
 
     pub(super) fn note_own_answer(&mut self) {

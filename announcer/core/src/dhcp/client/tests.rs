@@ -313,7 +313,7 @@ fn address_announced_by_peer_is_not_declined() {
 
 /// Returns the number of probes that a client with a new address sends until it uses that.
 fn count_probes_until_bound(fixture: &mut Fixture) -> usize {
-    while fixture.client.lease().is_none() {
+    while fixture.client.lease().is_none() || fixture.client.probed_address().is_some() {
         fixture.step();
     }
     fixture.sent.iter().filter(|(_, frame)| matches!(frame, Outgoing::Probe(..))).count()

@@ -164,7 +164,42 @@ fn silent_servers_cost_no_lease_and_are_asked_in_eight_rounds() {
         rounds.dedup_by_key(|(_, message)| message.xid);
         assert_eq!(rounds.len(), 8);
         assert!(fixture.sent.iter().all(|(at, _)| *at < 400.));
-        assert_eq!((leased(&fixture), fixture.client.problem()), (Some(address(family)), None));
+        assert_eq!(leased(&fixture), Some(address(family)));
+    }
+}
+
+#[test]
+fn abandoned_lease_is_reported_until_a_server_answers_or_its_subnet_returns() {
+    let remedies: [fn(&mut Fixture); 3] = [
+        |fixture| fixture.reply(Reply::Success),
+        |fixture| change(fixture, OLD),
+        |fixture| {
+            fixture.run_until(36);
+            reply_of_other(fixture, offer(new_address(V6)));
+            reply_of_other(fixture, new_ack(V6));
+            count_probes_until_bound(fixture);
+        },
+    ];
+    for remedy in remedies {
+        let mut fixture = searching(V6, REPLACED);
+        fixture.run_until(25);
+        assert_eq!(fixture.client.problem(), None);
+        fixture.run_until(28);
+        assert_eq!(fixture.client.problem(), Some(&Problem::Abandoned(address(V6))));
+        assert_eq!(leased(&fixture), Some(address(V6)));
+        remedy(&mut fixture);
+        assert_eq!(fixture.client.problem(), None);
+    }
+}
+
+#[test]
+fn silent_server_is_no_problem_inside_a_subnet_or_without_any() {
+    for (family, text) in [(V4, ADDED), (V4, ""), (V6, ADDED), (V6, RENUMBERED), (V6, "fd00::/64")]
+    {
+        let mut fixture = confirmed(family, OLD);
+        change(&mut fixture, text);
+        fixture.run_until(790);
+        assert_eq!(fixture.client.problem(), None, "{text}");
     }
 }
 
@@ -254,4 +289,122 @@ fn client_without_a_lease_asks_at_once_in_a_new_subnet() {
     fixture.now = at(3_000);
     change(&mut fixture, OLD);
     assert_eq!(fixture.times(Discover).last(), Some(&3_000.));
+}
+
+/// A client whose server has been silent among the subnets `text`, and which has just asked for offers.
+fn searching(family: Family, text: &str) -> Fixture {
+    let mut fixture = confirmed(family, OLD);
+    change(&mut fixture, text);
+    fixture.run_until(18);
+    assert_eq!(fixture.times(Discover), [18.]);
+    fixture.sent.clear();
+    fixture
+}
+
+fn new_ack(family: Family) -> Reply {
+    Reply::ack(new_address(family), 1_600, 0, 0, 800, 1_400)
+}
+
+#[test]
+fn old_lease_is_used_until_the_new_address_is_probed() {
+    for (family, text) in [(V4, REPLACED), (V6, RENUMBERED)] {
+        let mut fixture = searching(family, text);
+        reply_of_other(&mut fixture, offer(new_address(family)));
+        assert_eq!(leased(&fixture), Some(address(family)));
+        reply_of_other(&mut fixture, new_ack(family));
+        change(&mut fixture, &format!("{text} 203.0.113.0/24 2001:db8:c::/64"));
+        while fixture.client.probed_address().is_some() {
+            assert_eq!(leased(&fixture), Some(address(family)));
+            fixture.step();
+        }
+        assert_eq!(leased(&fixture), Some(new_address(family)));
+    }
+}
+
+#[test]
+fn offer_that_comes_to_nothing_costs_no_lease_and_ends_the_round() {
+    for answer in [None, Some(Reply::nak(b"")), Some(Reply::NoAddresses), Some(ack(V6))] {
+        let mut fixture = searching(V6, RENUMBERED);
+        fixture.reply(offer(new_address(V6)));
+        answer.into_iter().for_each(|answer| fixture.reply(answer));
+        while fixture.times(Confirm).is_empty() {
+            assert_eq!(leased(&fixture), Some(address(V6)));
+            fixture.step();
+        }
+        assert!(fixture.times(Discover).is_empty());
+    }
+}
+
+#[test]
+fn offer_at_the_end_of_a_search_has_time_for_its_request() {
+    let mut fixture = searching(V4, REPLACED);
+    fixture.run_until(25);
+    fixture.now = at(25);
+    reply_of_other(&mut fixture, offer(new_address(V4)));
+    fixture.run_until(28);
+    reply_of_other(&mut fixture, new_ack(V4));
+    assert_eq!(fixture.client.probed_address(), Some(new_address(V4)));
+}
+
+#[test]
+fn removal_during_a_move_releases_the_new_address() {
+    for answers in [vec![offer(new_address(V4))], vec![offer(new_address(V4)), new_ack(V4)]] {
+        let mut fixture = searching(V4, REPLACED);
+        for answer in answers {
+            reply_of_other(&mut fixture, answer);
+        }
+        fixture.input(Input::Removed);
+        assert_eq!(fixture.messages(Release)[0].1.address, Some(new_address(V4)));
+        assert_eq!(leased(&fixture), None);
+    }
+}
+
+#[test]
+fn own_server_that_comes_up_during_a_search_is_asked_for_the_lease_again() {
+    for (family, kind) in [(V4, Request), (V6, Renew)] {
+        let mut fixture = searching(family, REPLACED);
+        fixture.reply(offer(new_address(family)));
+        let asked: Vec<_> = fixture.messages(kind).iter().map(|(_, sent)| sent.address).collect();
+        assert_eq!(asked, [Some(address(family))]);
+        fixture.reply(ack(family));
+        fixture.run_until(700);
+        assert_eq!((leased(&fixture), fixture.sent.len()), (Some(address(family)), 1));
+    }
+}
+
+#[test]
+fn offer_of_own_server_counts_after_its_nak_or_silence() {
+    for answer in [None, Some(Reply::nak(b""))] {
+        let mut fixture = searching(V4, REPLACED);
+        fixture.reply(offer(new_address(V4)));
+        answer.into_iter().for_each(|answer| fixture.reply(answer));
+        fixture.run_until(22);
+        fixture.reply(offer(new_address(V4)));
+        fixture.reply(new_ack(V4));
+        assert_eq!(fixture.client.probed_address(), Some(new_address(V4)));
+    }
+}
+
+#[test]
+fn rebooted_holder_keeps_a_global_lease_while_the_uplink_is_lost() {
+    let mut fixture = started(V6, "fd00::/64");
+    fixture.reply(Reply::nak(b""));
+    fixture.run_until(700);
+    assert_eq!((leased(&fixture), fixture.client.problem()), (Some(address(V6)), None));
+    assert!(fixture.times(Discover).is_empty());
+
+    let mut without_subnets = started(V6, "");
+    without_subnets.reply(Reply::nak(b""));
+    assert_eq!(leased(&without_subnets), None);
+}
+
+#[test]
+fn node_with_only_a_unique_local_address_confirms_a_global_lease_twice() {
+    let mut fixture = started(V6, "fd00::/64");
+    for _ in 0..2 {
+        fixture.reply(Reply::Success);
+        fixture.reply(ack(V6));
+        fixture.step();
+    }
+    assert_eq!(fixture.times(Renew).iter().filter(|at| **at < 10.).count(), 2);
 }
