@@ -85,14 +85,22 @@ impl Ipv6Router {
         if let Some(mut radvd) = self.radvd.take() {
             radvd.kill().await?;
         }
-        self.set_own_addresses(prefixes).await?;
-        self.prefixes = prefixes.to_vec();
+        let former = std::mem::replace(&mut self.prefixes, prefixes.to_vec());
+        // A DHCP server on the router follows its addresses. It gives the new prefix before the hosts ask for it, and without
+        // one it refuses the old prefix only when they know why.
+        let has_uplink = prefixes.iter().any(|prefix| prefix.is_preferred);
+        if has_uplink {
+            self.set_own_addresses(&former).await?;
+        }
         self.radvd = Some(self.start_radvd().await?);
         for host in self.hosts() {
             wait::answer(&format!("the router's prefixes on {host}"), SOON, || {
                 self.check_learnt(&host)
             })
             .await?;
+        }
+        if !has_uplink {
+            self.set_own_addresses(&former).await?;
         }
         Ok(())
     }
@@ -120,12 +128,13 @@ impl Ipv6Router {
         hosts
     }
 
-    async fn set_own_addresses(&self, prefixes: &[Prefix]) -> Result<()> {
+    async fn set_own_addresses(&self, former_prefixes: &[Prefix]) -> Result<()> {
+        let prefixes = &self.prefixes;
         let mut lines = Vec::new();
         for prefix in prefixes.iter().filter(|prefix| prefix.is_preferred) {
             lines.push(format!("address replace {}1/64 dev eth0 nodad\n", prefix.network));
         }
-        for former in self.prefixes.iter().filter(|former| former.is_preferred) {
+        for former in former_prefixes.iter().filter(|former| former.is_preferred) {
             if !prefixes.iter().any(|new| new.is_preferred && new.network == former.network) {
                 lines.push(format!("address del {}1/64 dev eth0\n", former.network));
             }

@@ -1,15 +1,16 @@
 //! Leases on a network that gets another router or another IPv6 prefix. They last for hours, so no renewal helps.
 
 use crate::dhcp::fixture::{BOTH, IPV4, IPV6, expose, leased, record, served_at, shell, start};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use ipnet::IpNet;
 use std::net::IpAddr;
-use tests::cluster::LATER;
 use tests::cluster::service::{TestService, reported};
+use tests::cluster::{LATER, wait};
 use tests::dhcp_servers::DhcpServer;
 use tests::e2e_hosts::CLIENT;
 use tests::ipv6_router::{Ipv6Router, Prefix};
 use tests::l2_cluster::BareSegment;
+use tests::lan::Lan;
 use tests::segment::carrying;
 use tests::segment::echo_clients::EchoClients;
 
@@ -47,7 +48,16 @@ async fn kill_announcers(segment: &mut BareSegment) -> Result<()> {
     Ok(())
 }
 
-/// Waits until `service` has an address in `subnet` that answers the client.
+/// Waits until no node carries `address`.
+async fn given_up(lan: &Lan, address: IpAddr) -> Result<()> {
+    wait::answer(&format!("the end of {address}"), LATER, || async {
+        ensure!(carrying(lan, address).await?.is_empty(), "it is still announced");
+        Ok(())
+    })
+    .await
+}
+
+/// Waits until `service` has an address in `subnet` that answers the client, and the nodes have settled.
 async fn served_in(segment: &BareSegment, service: &TestService, subnet: &str) -> Result<IpAddr> {
     let subnet: IpNet = subnet.parse()?;
     let address = service
@@ -56,6 +66,7 @@ async fn served_in(segment: &BareSegment, service: &TestService, subnet: &str) -
         })
         .await?;
     served_at(segment, address, &record(service).await?.mac.to_string()).await?;
+    segment.settled().await?;
     Ok(address)
 }
 
@@ -64,6 +75,8 @@ async fn dhcpv6_lease_outlasts_a_lost_uplink_and_follows_a_new_prefix() -> Resul
     let segment = start(&[]).await?;
     let mut router = Ipv6Router::start(&segment, &[Prefix::preferred(OLD)]).await?;
     let server = DhcpServer::dnsmasq_with_ranges(&segment, HOME_RANGES).await?;
+    // A lease that changes its holder is confirmed, which the counts below would show.
+    segment.settled().await?;
     let web = expose(&segment, "web", BOTH, &[]).await?;
     let ipv4 = served_in(&segment, &web, "198.18.0.0/24").await?;
     let old = served_in(&segment, &web, &format!("{OLD}/64")).await?;
@@ -98,6 +111,7 @@ async fn dhcpv6_lease_outlasts_a_lost_uplink_and_follows_a_new_prefix() -> Resul
 async fn nak_of_a_new_router_counts_once_the_old_subnet_is_gone() -> Result<()> {
     let mut segment = start(&[]).await?;
     let server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping").await?;
+    segment.settled().await?;
     let web = expose(&segment, "web", IPV4, &[]).await?;
     let old = served_in(&segment, &web, "198.18.0.0/24").await?;
     let lease = record(&web).await?;
@@ -119,18 +133,15 @@ async fn nak_of_a_new_router_counts_once_the_old_subnet_is_gone() -> Result<()> 
     remove_old_subnet(&segment).await?;
     segment.start_announcers(&[])?;
     served_in(&segment, &web, NEW_SUBNET).await?;
-    assert_eq!(carrying(&segment, old).await?, [].into());
-    Ok(())
+    given_up(&segment, old).await
 }
 
 mod variants {
     use super::*;
-    use crate::dhcp::fixture::succeeds;
-    use anyhow::{Context, ensure};
-    use tests::cluster::wait;
+    use crate::dhcp::fixture::warns;
+    use anyhow::Context;
     use tests::dhcp_servers::resolve;
     use tests::e2e_hosts::NODES;
-    use tests::lan::Lan;
     use tests::peers::{Peers, VIP};
 
     const NAME: &str = "api.dhcp.test";
@@ -150,13 +161,10 @@ mod variants {
     /// Changes the prefix, and waits until only the new address of [`NAME`] is announced.
     async fn name_follows_a_new_prefix(lan: &Lan, router: &mut Ipv6Router) -> Result<()> {
         let old = published_in(lan, OLD).await?;
+        lan.settled().await?;
         router.advertise(&[Prefix::deprecated(OLD), Prefix::preferred(NEW)]).await?;
         published_in(lan, NEW).await?;
-        wait::answer(&format!("the end of {old}"), LATER, || async {
-            ensure!(carrying(lan, old).await?.is_empty(), "it is still announced");
-            Ok(())
-        })
-        .await
+        given_up(lan, old).await
     }
 
     #[tokio::test]
@@ -170,6 +178,7 @@ mod variants {
         let old = served_in(&segment, &web, &format!("{OLD}/64")).await?;
 
         router.advertise(&[Prefix::deprecated(OLD)]).await?;
+        kill_announcers(&mut segment).await?;
         let acknowledged = server.count(&["DHCPACK"]);
         segment.start_announcers(SETTINGS)?;
         // The second confirmation of the IPv4 lease comes seconds after the start of both clients.
@@ -191,11 +200,9 @@ mod variants {
         let web = expose(&segment, "web", IPV4, &[]).await?;
         served_in(&segment, &web, "198.18.0.0/24").await?;
         server.stop().await?;
-        let count = "nft 'table ip watch { chain input { type filter hook input priority 0; udp dport 67 counter; }; }'";
-        shell(&segment, "router", count).await?;
         add_new_subnet(&segment).await?;
         remove_old_subnet(&segment).await?;
-        succeeds(&segment, "router", "nft list table ip watch | grep 'packets [2-9]'").await?;
+        warns(&web, "AwaitsDHCP", "no DHCP server confirms or replaces it").await?;
         let server = DhcpServer::dnsmasq_with_ranges(&segment, NEW_RANGE).await?;
         served_in(&segment, &web, NEW_SUBNET).await?;
         assert_eq!(server.count(&["DHCPNAK"]), 0);
@@ -216,7 +223,8 @@ mod variants {
 
     #[tokio::test]
     async fn lease_leaves_a_deprecated_prefix_that_its_server_still_renews() -> Result<()> {
-        let segment = start(&[]).await?;
+        // Without an address, this Service would lose its group, and the lease its holder.
+        let segment = start(&[("svc_election", "true")]).await?;
         let mut router = Ipv6Router::start(&segment, &[Prefix::preferred(OLD)]).await?;
         // The router keeps an address in the old prefix, so dnsmasq goes on serving that.
         segment.ip("router", &format!("address add {OLD}2/64 dev eth0 nodad\n")).await?;
