@@ -571,6 +571,7 @@ impl VipManager {
         let changes = interface::diff_addresses(&wanted, network.addresses(), index_of);
         self.in_sync = changes.to_remove.is_empty() && changes.to_add.is_empty();
         self.count_expired(&changes.to_add);
+        self.count_expired(&self.missing_while_unsettled(&ownership));
         self.request_tables(&ownership, &wanted, changes.to_add);
 
         self.remove_vips(&changes.to_remove).await;
@@ -643,6 +644,22 @@ impl VipManager {
     fn may_renew(&self) -> bool {
         self.config.election_heartbeat.is_fresh()
             && !self.ownership_rx.has_changed().unwrap_or(true)
+    }
+
+    /// Returns the owned addresses that are missing where the election is not settled, as after a pause.
+    /// They are added only later, when their lifetimes are forgotten.
+    fn missing_while_unsettled(&self, ownership: &OwnershipByInterface) -> Vec<InterfaceAddress> {
+        let network = self.host.network();
+        let mut owned = BTreeSet::new();
+        for (interface, unsettled) in ownership.iter().filter(|(_, it)| !it.settled) {
+            let vips = unsettled.groups.values().flat_map(|group| &group.vips);
+            owned.extend(vips.map(|vip| InterfaceVip { interface: interface.clone(), vip: *vip }));
+        }
+        if owned.is_empty() {
+            return Vec::new();
+        }
+        let index_of = |name: &_| network.interface(name).map(|interface| interface.index);
+        interface::diff_addresses(&owned, network.addresses(), index_of).to_add
     }
 
     fn count_expired(&mut self, missing: &[InterfaceAddress]) {

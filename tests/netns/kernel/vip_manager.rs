@@ -46,6 +46,7 @@ struct Fixture {
     shutdown_tx: watch::Sender<bool>,
     installed_rx: watch::Receiver<Arc<InstalledByInterface>>,
     ended_rx: oneshot::Receiver<anyhow::Result<()>>,
+    registry: Registry,
     segment: Segment,
 }
 
@@ -59,13 +60,22 @@ impl Fixture {
         own_hello: Option<HelloMatch>,
         fence_timeout: Duration,
     ) -> Self {
-        let previous = previous_fences(&segment);
         // One beat is enough for a test.
         let heartbeat = Heartbeat::new(Clock::start(), Duration::from_secs(600));
         eventually("the clock has moved on", || {
             heartbeat.beat();
             heartbeat.is_fresh().then_some(())
         });
+        Self::start_with_heartbeat(segment, own_hello, fence_timeout, heartbeat)
+    }
+
+    fn start_with_heartbeat(
+        segment: Segment,
+        own_hello: Option<HelloMatch>,
+        fence_timeout: Duration,
+        election_heartbeat: Heartbeat,
+    ) -> Self {
+        let previous = previous_fences(&segment);
         let settings = VipManagerConfig {
             instance: "svc".to_owned(),
             arp: true,
@@ -79,12 +89,12 @@ impl Fixture {
                 is_configured: false,
             }),
             arp_budget: ArpBudget::default(),
-            heartbeat: heartbeat.clone(),
-            election_heartbeat: heartbeat,
+            heartbeat: Heartbeat::new(Clock::start(), Duration::from_secs(600)),
+            election_heartbeat,
         };
-        let registry = &mut Registry::default();
-        let links = LinkMonitorMetrics::register(registry);
-        let metrics = VipMetrics::register(registry, links);
+        let mut registry = Registry::default();
+        let links = LinkMonitorMetrics::register(&mut registry);
+        let metrics = VipMetrics::register(&mut registry, links);
         let (ownership_tx, ownership_rx) = watch::channel(Arc::default());
         let (routed_vips_tx, routed_vips_rx) = watch::channel(Arc::default());
         let (port_rules_tx, port_rules_rx) = watch::channel(None);
@@ -115,6 +125,7 @@ impl Fixture {
             shutdown_tx,
             installed_rx,
             ended_rx,
+            registry,
             segment,
         }
     }
@@ -178,6 +189,7 @@ impl Fixture {
             port_rules_tx,
             shutdown_tx,
             installed_rx,
+            registry: _,
         } = self;
         drop((ownership_tx, routed_vips_tx, port_rules_tx, shutdown_tx, installed_rx));
         let _ = ended_rx.blocking_recv();
@@ -282,6 +294,33 @@ fn fence_that_never_opens_is_replaced_by_short_lifetimes() {
         let shown = fixture.segment.node.addresses("eth0");
         let vip = shown.iter().find(|address| address["local"] == "192.0.2.7")?;
         (vip["valid_life_time"].as_u64()? <= 3).then_some(())
+    });
+}
+
+#[test]
+fn expiry_is_counted_while_the_election_catches_up_after_a_pause() {
+    let heartbeat = Heartbeat::new(Clock::start(), Duration::from_secs(1));
+    let fence_timeout = Duration::from_millis(500);
+    let fixture = Fixture::start_with_heartbeat(
+        Segment::make(),
+        Some(OURS),
+        fence_timeout,
+        heartbeat.clone(),
+    );
+    fixture.own(&["192.0.2.7"]);
+    eventually("the lifetime is short", || {
+        heartbeat.beat();
+        let shown = fixture.segment.node.addresses("eth0");
+        let vip = shown.iter().find(|address| address["local"] == "192.0.2.7")?;
+        (vip["valid_life_time"].as_u64()? <= 3).then_some(())
+    });
+    // Without the heartbeat, nothing is renewed.
+    fixture.own_in(&["192.0.2.7"], Ownership::default());
+    eventually("the expiry is counted", || {
+        let mut text = String::new();
+        prometheus_client::encoding::text::encode(&mut text, &fixture.registry).ok()?;
+        let count = text.lines().find_map(|line| line.strip_prefix("addresses_expired_total "))?;
+        (count != "0").then_some(())
     });
 }
 
