@@ -1,4 +1,5 @@
-//! The problems in the conditions of all Services, whoever has written them, ordered by what they mean for clients.
+//! Lists the Services whose Ready condition reports a problem, sorted by severity, for the metric `service_problem`.
+//! The condition may come from a node or from the cloud provider.
 //! The alerts in manifests/monitoring/rules.yaml follow [`Impact`], which a test checks for each reason.
 
 use crate::state::IpamState;
