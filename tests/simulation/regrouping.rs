@@ -45,6 +45,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 const LONGEST_OVERLAP: Duration = Duration::from_secs(2);
 /// The turns of three addresses to be probed, and two waits for the ARP budget.
 const LONGEST_GAP: Duration = Duration::from_secs(4);
+/// From the first probe of a round until the address is installed.
+const PROBE_ROUND: Duration = Duration::from_millis(40);
 const DEFAULT_GROUP: &str = "lease:kube-system/plndr-svcs-lock";
 
 /// Which nodes behave like version 0.3.0.
@@ -265,20 +267,37 @@ struct Checker {
     correct_at: BTreeMap<Vip, Duration>,
     /// Last time that a node with the address missed a probe, an answer or an announcement for it.
     lost_at: BTreeMap<IpAddr, Duration>,
+    /// Last time that a node which probed for the address missed the answer, by address and node.
+    unanswered_at: BTreeMap<(IpAddr, MacAddress), Duration>,
     /// The node that has each address at [`SETTLED_AT`].
     settled_on: BTreeMap<Vip, MacAddress>,
 }
 
 impl Checker {
     fn note_loss(&mut self, at: Duration, frame: &Frame, receiver: &Node) {
-        if let Some(ip) = frame.address()
-            && receiver.vips.keys().any(|vip| vip.ip() == ip)
-        {
+        let Some(ip) = frame.address() else { return };
+        if receiver.vips.keys().any(|vip| vip.ip() == ip) {
             self.lost_at.insert(ip, at);
+        } else if frame.to.is_some() && matches!(frame.payload, Payload::ForElection(_)) {
+            self.unanswered_at.insert((ip, receiver.mac), at);
+        }
+    }
+
+    /// Counts a lost answer if its receiver installs the address after that round of probes. Then it has missed all answers,
+    /// and knows as little as if the probes had been lost.
+    fn note_unanswered_rounds(&mut self, at: Duration, nodes: &[Node]) {
+        self.unanswered_at.retain(|_, lost_at| at <= *lost_at + PROBE_ROUND);
+        for ((ip, mac), lost_at) in &self.unanswered_at {
+            let prober = nodes.iter().find(|node| node.mac == *mac);
+            if prober.is_some_and(|node| node.vips.keys().any(|vip| vip.ip() == *ip)) {
+                let latest = self.lost_at.entry(*ip).or_default();
+                *latest = (*latest).max(*lost_at);
+            }
         }
     }
 
     fn check(&mut self, at: Duration, nodes: &[Node]) -> Result<(), Violation> {
+        self.note_unanswered_rounds(at, nodes);
         for (vip, correct_at) in &mut self.correct_at {
             let owners = nodes.iter().filter(|node| node.vips.contains_key(vip)).count();
             if owners == 1 {
@@ -376,6 +395,7 @@ pub fn run(seed: u64, old_nodes: OldNodes) -> Result<(), Violation> {
         longest_overlap: if has_successors { LONGEST_OVERLAP } else { Duration::ZERO },
         correct_at: vips.iter().map(|vip| (*vip, EDIT_AT)).collect(),
         lost_at: BTreeMap::new(),
+        unanswered_at: BTreeMap::new(),
         settled_on: BTreeMap::new(),
     };
     let ends_preferred = preferred.is_some() && after != Grouping::Default;

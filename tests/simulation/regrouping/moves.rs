@@ -4,7 +4,7 @@
 //! The election and the [`Forwarder`] are real. Nodes see the edits in order, but at different
 //! times, and in some runs frames are lost.
 
-use super::{DEFAULT_GROUP, Frame, Node, OldNodes, Payload, STEP, empty_group};
+use super::{DEFAULT_GROUP, Frame, Node, OldNodes, PROBE_ROUND, Payload, STEP, empty_group};
 use crate::Violation;
 use crate::rng::Rng;
 use announcer_core::election::Input;
@@ -39,7 +39,6 @@ const LONGEST_CROSSED_HANDOVER: Duration = Duration::from_secs(1);
 const LONGEST_GAP: Duration = Duration::from_millis(750);
 /// So many lost ARP frames in [`PROBE_ROUND`] make an address look free.
 const PROBES: usize = 3;
-const PROBE_ROUND: Duration = Duration::from_millis(40);
 
 /// The group of each address, and the nodes that may own each group.
 #[derive(Debug, Clone, Default)]
