@@ -4,6 +4,7 @@
 //! is heard with an address although it claims only other groups. It need not know these rules, so it may be of any version.
 
 use crate::election::HelloElection;
+use crate::election::failure_detector::MAX_TIMEOUT;
 use crate::election::fence_time::short_fence_time;
 use crate::election::members::Member;
 use crate::election::owner::RELEASE_TIMEOUT;
@@ -45,6 +46,11 @@ impl HelloElection {
         {
             return None;
         }
+        // The next announcement is seconds away, so lost hellos must not hide this one. `yield_duplicates` waits for a hello.
+        let is_installed = self.held(group_id).is_some_and(|held| held.free_vips.contains(&vip));
+        let is_heard = |member: &Member| {
+            member.is_recently_heard(now) || is_installed && now < member.received_at + MAX_TIMEOUT
+        };
         let mut rival = None;
         // A node may run several processes.
         for member in self.members.all().filter(|member| member.macs.contains(&mac)) {
@@ -53,9 +59,7 @@ impl HelloElection {
             if groups_alike || self.may_be_releasing(now, group_id, vip, member) {
                 return None;
             }
-            if member.has_claims()
-                && member.is_recently_heard(now)
-                && self.is_candidate(member, Role::Services)
+            if member.has_claims() && is_heard(member) && self.is_candidate(member, Role::Services)
             {
                 rival = Some(member);
             }
@@ -110,11 +114,19 @@ impl HelloElection {
             if !self.members.get(rival_id).is_some_and(Member::has_all_claims) {
                 continue;
             }
-            for (vip, due) in of_rival.extract_if(.., |_, duplicate| duplicate.yield_at <= now) {
-                if self.rival(now, vip, due.mac).is_some() {
-                    self.probe_again(group_id, vip);
+            of_rival.retain(|vip, duplicate| {
+                if now < duplicate.yield_at {
+                    return true;
                 }
-            }
+                let Some(rival) = self.rival(now, *vip, duplicate.mac) else { return false };
+                // If its process has ended, its fence ends the duplicate.
+                if !rival.is_recently_heard(now) {
+                    duplicate.yield_at = now + FIRST_YIELD_DELAY;
+                    return true;
+                }
+                self.probe_again(group_id, *vip);
+                false
+            });
             if let Some(next) = of_rival.values().map(|duplicate| duplicate.yield_at).min() {
                 self.timers.set_no_later(Timer::Yield, next);
                 self.duplicates.insert((group_id, rival_id), of_rival);
