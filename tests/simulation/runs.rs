@@ -384,7 +384,7 @@ fn connections_survive_moves_and_restarts() -> Result<()> {
 #[test]
 fn address_has_one_owner_however_nodes_group_it() -> Result<()> {
     let runs = seeds_of("regrouping")?;
-    let regressions = [368];
+    let regressions = [240, 368, 492, 3_138, 4_220, 4_304, 5_596];
     let all = Vec::from_iter((0..runs).chain(regressions));
     for seed in number("SEED")?.map_or(all, |seed| vec![seed]) {
         regrouping::run(seed, OldNodes::Upgraded)?;
@@ -396,7 +396,7 @@ fn address_has_one_owner_however_nodes_group_it() -> Result<()> {
 fn edit_moves_an_address_only_if_it_must_and_leaves_a_former_owner() -> Result<()> {
     let runs = seeds_of("moves")?;
     let (mut stayed, mut moved) = (0, 0);
-    let regressions = [1_653, 2_828, 4_382];
+    let regressions = [1_653, 2_828, 4_382, 8_531, 8_732, 9_394, 9_742, 9_864];
     let all = Vec::from_iter((0..runs).chain(regressions));
     for seed in number("SEED")?.map_or(all, |seed| vec![seed]) {
         let outcome = regrouping::moves::run(seed)?;

@@ -13,7 +13,7 @@
 
 use crate::election::group_index::GroupsByVip;
 use crate::election::timers::Timer;
-use crate::election::{HelloElection, ReleaseReason};
+use crate::election::{GroupState, HelloElection, ReleaseReason};
 use crate::model::hello::{GroupId, GroupName, SenderId};
 use crate::model::vip_groups::{TakeoverReason, VipGroup, VipGroups};
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,11 +40,20 @@ pub(super) struct Regrouping {
     requested: BTreeSet<GroupId>,
     /// When the owner of a new group has last probed by unicast, for any of its addresses: with many, each is probed seldom.
     unicast_probe_at: BTreeMap<SenderId, Time>,
-    /// Addresses that have left the group of another node: that node, and until when it counts as
-    /// having them.
-    elsewhere: BTreeMap<Vip, (NodeName, Time)>,
+    /// Addresses that have left the group of another node.
+    elsewhere: BTreeMap<Vip, Elsewhere>,
     /// Addresses that this node has given away without an offer.
     pub(super) given: BTreeSet<Vip>,
+}
+
+/// Where an address still is if its node has not seen the edit.
+#[derive(Debug, Clone)]
+struct Elsewhere {
+    node: NodeName,
+    group_id: GroupId,
+    until: Time,
+    /// It has joined a group that the node may be offering because of an earlier edit.
+    may_miss_offer: bool,
 }
 
 /// An owned group that addresses have left.
@@ -53,6 +62,8 @@ pub(super) struct OldGroup {
     pub(super) name: GroupName,
     /// Those of them that are still installed here, and not in an owned group.
     pub(super) leaving: BTreeSet<Vip>,
+    /// The groups that they have gone to.
+    new_groups: BTreeSet<GroupId>,
     until: Time,
     /// This node is a former owner of all that are leaving.
     is_given: bool,
@@ -85,10 +96,12 @@ impl Regrouping {
         }
     }
 
-    /// Returns whether another node than `previous_owner` may have `vip` in its old group.
+    /// Returns whether `vip` may still be in its old group, and so does not come from `previous_owner` with the new one.
     pub(super) fn may_be_elsewhere(&self, now: Time, vip: Vip, previous_owner: &NodeName) -> bool {
         let known = self.elsewhere.get(&vip);
-        known.is_some_and(|(node, until)| node != previous_owner && now < *until)
+        known.is_some_and(|known| {
+            now < known.until && (known.node != *previous_owner || known.may_miss_offer)
+        })
     }
 }
 
@@ -109,10 +122,13 @@ impl HelloElection {
     ) {
         let Self { regrouping, index, .. } = self;
         let is_wanted = |vip: &Vip| index.groups_of(*vip).next().is_some();
-        regrouping.elsewhere.retain(|vip, (_, until)| now < *until && is_wanted(vip));
+        regrouping.elsewhere.retain(|vip, known| now < known.until && is_wanted(vip));
         regrouping.given.retain(is_wanted);
         self.ownership.without_successor.retain(is_wanted);
 
+        let elsewhere = self.regrouping.elsewhere.keys();
+        let moving_groups =
+            BTreeSet::from_iter(elsewhere.flat_map(|vip| old_index.groups_of(*vip)));
         let mut new_groups = BTreeSet::new();
         let mut left_groups = BTreeSet::new();
         for (vip, from, to) in self.index.by_vip.changes_since(old_index) {
@@ -121,9 +137,16 @@ impl HelloElection {
             if is_for_services(old_group)
                 && self.desired.groups.get(&to).is_some_and(is_for_services)
             {
-                self.note_departure(now, vip, from, old_group);
+                self.note_departure(now, vip, (from, old_group), to, moving_groups.contains(&to));
                 left_groups.insert(from);
                 new_groups.insert(to);
+            }
+        }
+        // A group that was still being released when it ceased to be wanted has kept its epoch. The others
+        // have forgotten that, and it would outrank their early takeover.
+        for group_id in new_groups.iter().filter(|id| !old_groups.contains_key(id)) {
+            if self.groups.get(group_id).is_some_and(GroupState::is_idle) {
+                self.groups.remove(group_id);
             }
         }
         self.note_takeable_groups(&new_groups, old_groups, old_index);
@@ -139,15 +162,26 @@ impl HelloElection {
         }
     }
 
-    /// Records that `vip` has left the group `from`.
-    fn note_departure(&mut self, now: Time, vip: Vip, from: GroupId, group: &VipGroup) {
+    /// Records that `vip` has left the group `from` for the group `to`.
+    fn note_departure(
+        &mut self,
+        now: Time,
+        vip: Vip,
+        (from, group): (GroupId, &VipGroup),
+        to: GroupId,
+        may_miss_offer: bool,
+    ) {
         let until = now + REGROUPING_TIME;
         let Some(held) = self.held_mut(from) else {
             if let Some((owner, _)) = self.members.claimant(from, now) {
                 // After two edits in a row, the address may still be where it was before the first.
-                let known = self.regrouping.elsewhere.remove(&vip).map(|(node, _)| node);
-                let node = known.unwrap_or_else(|| owner.sender.node.clone());
-                self.regrouping.elsewhere.insert(vip, (node, until));
+                let (node, group_id) = match self.regrouping.elsewhere.remove(&vip) {
+                    Some(known) => (known.node, known.group_id),
+                    None => (owner.sender.node.clone(), from),
+                };
+                self.regrouping
+                    .elsewhere
+                    .insert(vip, Elsewhere { node, group_id, until, may_miss_offer });
             }
             return;
         };
@@ -155,11 +189,13 @@ impl HelloElection {
         let old = self.regrouping.old_groups.entry(from).or_insert_with(|| OldGroup {
             name: group.name.clone(),
             leaving: BTreeSet::new(),
+            new_groups: BTreeSet::new(),
             until,
             is_given: false,
             was_unwanted: false,
         });
         old.until = until;
+        old.new_groups.insert(to);
         if is_installed {
             old.is_given = false;
             old.leaving.insert(vip);
@@ -221,7 +257,7 @@ impl HelloElection {
 
     /// Handles an announcement of `vip` by the host at `mac`, which has installed it.
     pub(super) fn on_regrouped_vip_announced(&mut self, vip: Vip, mac: MacAddress) {
-        if let Some((node, _)) = self.regrouping.elsewhere.get(&vip) {
+        if let Some(Elsewhere { node, .. }) = self.regrouping.elsewhere.get(&vip) {
             let mut members = self.members.all();
             if members.any(|member| member.macs.contains(&mac) && member.sender.node != *node) {
                 self.regrouping.elsewhere.remove(&vip);
@@ -303,11 +339,12 @@ impl HelloElection {
         for group_id in Vec::from_iter(self.regrouping.old_groups.keys().copied()) {
             let is_wanted = self.desired.groups.contains_key(&group_id);
             let is_empty = self.held(group_id).is_some_and(|held| held.free_vips.is_empty());
+            let is_in_the_way = !is_wanted && self.may_hide_lost_vips(now, group_id);
             let Some(old) = self.regrouping.old_groups.get_mut(&group_id) else { continue };
             // An edit has brought the group back with addresses of other nodes, which should get it.
             let is_back = is_wanted && old.was_unwanted && is_empty && old.leaving.is_empty();
             old.was_unwanted = !is_wanted;
-            if now < old.until && !self.desired.shutting_down && !is_back {
+            if now < old.until && !self.desired.shutting_down && !is_back && !is_in_the_way {
                 self.timers.set_no_later(Timer::Evaluation, old.until);
                 continue;
             }
@@ -323,6 +360,24 @@ impl HelloElection {
         }
     }
 
+    /// Returns whether the addresses of an old group have gone to a node that has been replaced since. Its successor may not
+    /// have seen the edit. It then serves them only if it can take the old group.
+    fn may_hide_lost_vips(&self, now: Time, group_id: GroupId) -> bool {
+        let Some(old) = self.regrouping.old_groups.get(&group_id) else { return false };
+        let has_silent_claim = |id: GroupId| {
+            self.members.all().any(|member| member.is_silent(now) && member.claim_for(id).is_some())
+        };
+        let is_replaced = |id: &GroupId| {
+            !self.index.owned.contains(id)
+                && has_silent_claim(*id)
+                && self.members.live_claimant(*id, now).is_some()
+        };
+        // From a silent owner the old group would be taken without probes (E25).
+        old.leaving.is_empty()
+            && old.new_groups.iter().any(is_replaced)
+            && !has_silent_claim(group_id)
+    }
+
     fn keep_in_group(&mut self, now: Time, vip: Vip, group_id: GroupId) {
         let Some(held) = self.held_mut(group_id) else { return };
         held.free_vips.insert(vip);
@@ -335,7 +390,17 @@ impl HelloElection {
         let groups = Arc::clone(&self.desired.groups);
         for (group_id, age) in std::mem::take(&mut self.regrouping.takeable) {
             let Some(group) = groups.get(&group_id) else { continue };
-            if !self.may_take_early(now, group_id, group, age) {
+            // While the takeover was put off, the addresses may have gone.
+            let is_leaving = |vip: &Vip| {
+                self.regrouping.old_groups.values().any(|old| old.leaving.contains(vip))
+            };
+            if !group.l2_vips().iter().any(is_leaving)
+                || !self.may_take_early(now, group_id, group, age)
+            {
+                continue;
+            }
+            if self.may_be_in_use_as_before(now, group_id) {
+                self.regrouping.takeable.insert(group_id, age);
                 continue;
             }
             // One epoch is left out: the first in rank may be taking the group at this moment.
@@ -346,6 +411,17 @@ impl HelloElection {
             state.highest_epoch = state.highest_epoch.max(claimed).max(recorded).next();
             self.take_over(now, group_id, group, TakeoverReason::Regrouped.into());
         }
+    }
+
+    /// Returns whether the owner of the group may not have seen an earlier edit, which took an address out of it. It would
+    /// remove that address with the group. A probe for a leaving address shows that it has seen both edits.
+    fn may_be_in_use_as_before(&self, now: Time, group_id: GroupId) -> bool {
+        let Some((owner, _)) = self.members.live_claimant(group_id, now) else { return false };
+        let is_there = |known: &Elsewhere| {
+            known.group_id == group_id && known.node == owner.sender.node && now < known.until
+        };
+        !self.regrouping.requested.contains(&group_id)
+            && self.regrouping.elsewhere.values().any(is_there)
     }
 
     fn may_take_early(
