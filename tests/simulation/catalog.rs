@@ -3,7 +3,7 @@
 use crate::forwarding::Ending;
 use crate::{
     Violation, allocation, bgp, cloud, cluster_id, dhcp, dsr, edits, election, forwarding,
-    regrouping, segment,
+    overload, regrouping, segment,
 };
 
 /// The size of the run in CI; see [`Simulation::seeds`].
@@ -42,7 +42,7 @@ const OTHER_PROGRAMS: allocation::Circumstances =
     allocation::Circumstances { has_other_programs: true, ..allocation::Circumstances::USUAL };
 
 /// runs.rs plays each of them, too, and checks that its runs are not empty.
-pub const SIMULATIONS: [Simulation; 26] = [
+pub const SIMULATIONS: [Simulation; 27] = [
     Simulation::new("election", 1_000, |seed| election::run(seed).map(drop)),
     Simulation::new("segment", 200, |seed| {
         segment::run(seed, segment::Circumstances::USUAL).map(drop)
@@ -70,6 +70,9 @@ pub const SIMULATIONS: [Simulation; 26] = [
     }),
     Simulation::new("killed-owner", 50, |seed| {
         segment::run(seed, segment::Circumstances::KILLED_OWNER).map(drop)
+    }),
+    Simulation::new("overload", 10, |seed| {
+        overload::run(seed, overload::Requests::Limited).map(drop)
     }),
     Simulation::new("regrouping", 25, |seed| regrouping::run(seed, regrouping::OldNodes::Upgraded)),
     Simulation::new("moves", 200, |seed| regrouping::moves::run(seed).map(drop)),

@@ -533,7 +533,9 @@ impl Run {
         let others = (0..NODES).filter(|who| *who != from);
         match output {
             election::Output::SendHello { hello, to } => {
-                let input = Rc::new(election::Input::HelloReceived { hello, mac: mac(from) });
+                let (sender, is_unicast) = (mac(from), to.is_some());
+                let input =
+                    Rc::new(election::Input::HelloReceived { hello, mac: sender, is_unicast });
                 for who in others.filter(|who| to.is_none_or(|to| to == mac(*who))) {
                     let life = self.nodes[who].life;
                     let event = SimEvent::Arrives(who, life, Rc::clone(&input));

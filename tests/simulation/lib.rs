@@ -11,7 +11,8 @@
 //! two speakers that tell each other routes. [`forwarding`]: nodes that keep connections while their address moves.
 //! [`dhcp`]: leases that move between nodes. [`cloud`]: addresses that are reserved and moved by the API of a cloud.
 //! [`edits`]: static, leased, shared and mapped Services that are edited. [`dsr`]: nodes that share one address.
-//! [`regrouping`]: nodes that put an address into different groups for a while.
+//! [`regrouping`]: nodes that put an address into different groups for a while. [`overload`]: up to 250 nodes that are short of
+//! CPU time.
 
 pub mod allocation;
 pub mod bgp;
@@ -26,6 +27,7 @@ pub mod election;
 pub mod event_queue;
 pub mod forwarding;
 pub mod lease_store;
+pub mod overload;
 pub mod regrouping;
 pub mod rng;
 pub mod segment;

@@ -215,7 +215,8 @@ impl Node {
         for output in self.election.handle_timeout(now) {
             match output {
                 Output::SendHello { hello, to } => {
-                    sent.push(self.frame(to, Input::HelloReceived { hello, mac: self.mac }));
+                    let (mac, is_unicast) = (self.mac, to.is_some());
+                    sent.push(self.frame(to, Input::HelloReceived { hello, mac, is_unicast }));
                 }
                 Output::SendProbe { ip, to, .. } => {
                     sent.push(Frame { from: self.mac, to, payload: Payload::Probe(ip) });

@@ -15,6 +15,7 @@ use simulation::dsr;
 use simulation::edits;
 use simulation::election::run;
 use simulation::forwarding::{self, Ending};
+use simulation::overload::{self, Requests};
 use simulation::regrouping::{self, OldNodes};
 use simulation::segment;
 use std::collections::BTreeSet;
@@ -384,7 +385,7 @@ fn connections_survive_moves_and_restarts() -> Result<()> {
 #[test]
 fn address_has_one_owner_however_nodes_group_it() -> Result<()> {
     let runs = seeds_of("regrouping")?;
-    let regressions = [240, 368, 492, 3_138, 4_220, 4_304, 5_596];
+    let regressions = [240, 368, 492, 3_138, 4_220, 4_304, 5_596, 6_048];
     let all = Vec::from_iter((0..runs).chain(regressions));
     for seed in number("SEED")?.map_or(all, |seed| vec![seed]) {
         regrouping::run(seed, OldNodes::Upgraded)?;
@@ -396,7 +397,7 @@ fn address_has_one_owner_however_nodes_group_it() -> Result<()> {
 fn edit_moves_an_address_only_if_it_must_and_leaves_a_former_owner() -> Result<()> {
     let runs = seeds_of("moves")?;
     let (mut stayed, mut moved) = (0, 0);
-    let regressions = [1_653, 2_828, 4_382, 8_531, 8_732, 9_394, 9_742, 9_864];
+    let regressions = [102, 1_653, 2_828, 4_382, 8_531, 8_732, 9_394, 9_742, 9_864, 26_361];
     let all = Vec::from_iter((0..runs).chain(regressions));
     for seed in number("SEED")?.map_or(all, |seed| vec![seed]) {
         let outcome = regrouping::moves::run(seed)?;
@@ -411,6 +412,28 @@ fn edit_moves_an_address_only_if_it_must_and_leaves_a_former_owner() -> Result<(
 fn checker_notices_an_owner_for_each_grouping() {
     let mut violations = (0..50).filter_map(|seed| regrouping::run(seed, OldNodes::All).err());
     assert!(violations.any(|violation| violation.sentence.contains("has 2 owners")));
+}
+
+/// Seeds with a few nodes and the kinds of overload that the first ten do not have.
+const OVERLOAD_SEEDS: [u64; 4] = [11, 22, 33, 44];
+
+#[test]
+fn segment_of_up_to_250_owners_recovers_from_an_overload() -> Result<()> {
+    let all = Vec::from_iter((0..seeds_of("overload")?).chain(OVERLOAD_SEEDS));
+    for seed in number("SEED")?.map_or(all, |seed| vec![seed]) {
+        let outcome = overload::run(seed, Requests::Limited)?;
+        println!("seed {seed}: {outcome:?}");
+        assert!(outcome.frames_at_worst > outcome.frames_at_rest, "seed {seed} has no overload");
+    }
+    Ok(())
+}
+
+#[test]
+fn checker_notices_a_storm_of_hellos() {
+    let with_few_nodes = (0..100).filter(|seed| seed % 10 < 5);
+    let mut violations =
+        with_few_nodes.filter_map(|seed| overload::run(seed, Requests::Unlimited).err());
+    assert!(violations.any(|violation| violation.sentence.contains("at rest")));
 }
 
 /// Seeds that have shown a fault.

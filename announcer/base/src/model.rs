@@ -28,6 +28,7 @@ pub mod problems;
 pub mod proxy_readiness;
 pub mod recorded_owners;
 pub mod reserved_addresses;
+pub mod segment_size;
 pub mod state;
 pub mod subnets;
 pub mod tenants;

@@ -20,6 +20,7 @@ mod frame_loss;
 mod group_index;
 mod handover;
 mod heard;
+mod hello_budget;
 mod kernel_probe;
 mod lease_conflicts;
 mod lease_view;
@@ -233,9 +234,18 @@ impl HelloElection {
         self.times.next_timeout = self.earliest_timer();
     }
 
-    /// Asks all members for a hello at the next timeout.
+    /// Asks all members for a hello at the next timeout, unless they were just asked.
     pub fn request_hellos(&mut self, now: Time) {
-        self.hello_queue.request_hellos(now, self.options.interval);
+        self.hello_queue.request_hellos(now, self.request_interval());
+        self.times.next_timeout = self.earliest_timer();
+    }
+
+    /// Asks the member at `mac` alone for a hello at the next timeout.
+    pub fn request_hello_from(&mut self, mac: MacAddress) {
+        // A process that shuts down requests nothing: only a goodbye says that it does.
+        if !self.desired.shutting_down {
+            self.hello_queue.request_hello_from(mac);
+        }
         self.times.next_timeout = self.earliest_timer();
     }
 
@@ -393,7 +403,9 @@ impl StateMachine for HelloElection {
         match input {
             Input::DesiredState(desired) => self.set_desired_state(now, desired),
             Input::InterfaceChanged(interface) => self.on_interface_change(now, interface),
-            Input::HelloReceived { hello, mac } => self.on_hello(now, hello, mac),
+            Input::HelloReceived { hello, mac, is_unicast } => {
+                self.on_hello(now, hello, mac, is_unicast)
+            }
             Input::NeighborReceived { ip, mac, gratuitous } => {
                 self.on_neighbor(now, ip, mac, gratuitous);
             }
@@ -522,6 +534,8 @@ pub enum Input {
         hello: Hello,
         /// Ethernet source address.
         mac: MacAddress,
+        /// Whether it was sent to this host alone.
+        is_unicast: bool,
     },
     /// An ARP message with `ip` as its sender, or a neighbor advertisement for it, was received.
     NeighborReceived {

@@ -94,7 +94,7 @@ impl ForwarderDriver {
     /// Passes on what concerns forwarding of a frame that was received `at`.
     pub(super) fn handle_frame(&mut self, at: Time, frame: &election::Input) {
         match frame {
-            election::Input::HelloReceived { hello, mac } => {
+            election::Input::HelloReceived { hello, mac, .. } => {
                 self.forwarder.handle_hello(at, hello, *mac)
             }
             election::Input::NeighborReceived { ip, .. } => {

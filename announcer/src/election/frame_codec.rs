@@ -55,17 +55,17 @@ impl HelloCodec {
         match header.ether_type {
             EtherType::ARP => decode_arp(header.source, is_unicast, payload),
             EtherType::IPV6 => decode_ndp(header.source, is_unicast, payload),
-            _ => self.decode_hello(header.source, frame),
+            _ => self.decode_hello(header.source, is_unicast, frame),
         }
     }
 
-    fn decode_hello(&self, mac: MacAddress, frame: &[u8]) -> DecodedFrame {
+    fn decode_hello(&self, mac: MacAddress, is_unicast: bool, frame: &[u8]) -> DecodedFrame {
         let payload = match HelloFrame::decode(frame, self.port) {
             Ok((_, payload)) => payload,
             Err(error) => return DecodedFrame::InvalidHello(mac, error.to_string()),
         };
         match frame::decode(payload, self.key.as_deref()) {
-            Ok(hello) => DecodedFrame::Input(Input::HelloReceived { hello, mac }),
+            Ok(hello) => DecodedFrame::Input(Input::HelloReceived { hello, mac, is_unicast }),
             Err(error) => DecodedFrame::InvalidHello(mac, error.to_string()),
         }
     }
@@ -317,8 +317,11 @@ mod tests {
             let output = Output::SendHello { hello: hello(owned), to: None };
             let frame = codec.encode(&output, source).unwrap();
             assert_eq!(frame[34..36], port.to_be_bytes(), "an owner speaks from the port itself");
-            let decoded =
-                DecodedFrame::Input(Input::HelloReceived { hello: hello(owned), mac: MAC });
+            let decoded = DecodedFrame::Input(Input::HelloReceived {
+                hello: hello(owned),
+                mac: MAC,
+                is_unicast: false,
+            });
             assert_eq!(codec.decode(&frame), decoded);
             let other = HelloCodec { port: 2119, key: key("0123456789abcdeg") };
             assert!(matches!(other.decode(&frame), DecodedFrame::InvalidHello(MAC, _)));

@@ -5,7 +5,7 @@ use crate::election::frame_codec::{DecodedFrame, FrameSource, HelloCodec, encode
 use crate::election::metrics::HelloMetrics;
 use crate::election::socket::HelloSocket;
 use crate::net::packet_socket::SendFrameError;
-use announcer_core::election::frame::headers::{HelloFrame, MULTICAST_MAC};
+use announcer_core::election::frame::headers::HelloFrame;
 use announcer_core::election::report::ElectionReport;
 use announcer_core::election::request_limit::RequestLimit;
 use announcer_core::election::unicast::UnicastPeers;
@@ -449,10 +449,10 @@ fn note_peer(
 ) -> bool {
     match input {
         Input::NeighborReceived { ip, mac, .. } => peers.on_neighbor(*ip, *mac),
-        Input::HelloReceived { hello, mac } => {
+        Input::HelloReceived { hello, mac, is_unicast } => {
             let Ok((headers, _)) = HelloFrame::decode(frame, codec.port) else { return false };
             let is_new = peers.on_neighbor(headers.source_ip.into(), *mac);
-            peers.on_hello(at, hello, *mac, headers.destination_mac == MULTICAST_MAC);
+            peers.on_hello(at, hello, *mac, !is_unicast);
             is_new
         }
         _ => false,

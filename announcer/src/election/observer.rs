@@ -131,7 +131,7 @@ async fn observe(
 
 fn record_frame(facts: &mut SegmentFacts, frame: DecodedFrame) {
     match frame {
-        DecodedFrame::Input(Input::HelloReceived { hello, mac }) => {
+        DecodedFrame::Input(Input::HelloReceived { hello, mac, .. }) => {
             let macs = facts.members.entry(hello.sender).or_default();
             macs.extend(hello.macs.into_iter().chain([mac]));
         }

@@ -365,6 +365,7 @@ impl Run {
         while self.at < until {
             self.at += STEP;
             self.step();
+            self.note_split_groups();
             for (vip, watched) in &mut self.watched {
                 if let Err(sentence) = watched.check(self.at, *vip, &self.hosts) {
                     return Err(Violation { seed: self.seed, at: self.at, sentence });
@@ -372,6 +373,21 @@ impl Run {
             }
         }
         Ok(())
+    }
+
+    /// Lets the other addresses of a group follow one that another node has installed after a lost round of probes.
+    /// Their node cannot keep them without taking that one from the other node.
+    fn note_split_groups(&mut self) {
+        let is_taken = |(vip, watched): &(&Vip, &Watched)| {
+            let mut others = self.hosts.iter().filter(|host| host.node.mac != watched.holder);
+            watched.may_be_duplicated
+                && watched.stays
+                && others.any(|host| host.node.vips.contains_key(vip))
+        };
+        let taken = self.watched.iter().filter(is_taken);
+        for vip in Vec::from_iter(taken.flat_map(|(vip, _)| self.layout.with(*vip))) {
+            self.watched.entry(vip).and_modify(|watched| watched.stays = false);
+        }
     }
 
     fn step(&mut self) {

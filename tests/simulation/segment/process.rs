@@ -44,8 +44,8 @@ pub(super) struct Process {
     pub(super) born: Duration,
     /// Until then it stands still.
     pub(super) paused_until: Duration,
-    /// Each frame with the time of its arrival, and whether it was sent to everybody.
-    socket: VecDeque<(Duration, Input, bool)>,
+    /// Each frame with the time of its arrival.
+    socket: VecDeque<(Duration, Input)>,
     /// The latest of each kind that it has not looked at.
     news: Vec<Input>,
     /// When it will be woken.
@@ -99,18 +99,18 @@ impl Process {
         self.news.push(input);
     }
 
-    fn hear(&mut self, received: Duration, input: Input, is_multicast: bool) {
+    fn hear(&mut self, received: Duration, input: Input) {
         if self.socket.len() < SOCKET {
-            self.socket.push_back((received, input, is_multicast));
+            self.socket.push_back((received, input));
         }
     }
 
-    fn note_peer(&mut self, received: Time, input: &Input, is_multicast: bool) {
+    fn note_peer(&mut self, received: Time, input: &Input) {
         let is_new = match input {
             Input::NeighborReceived { ip, mac, .. } => self.unicast.on_neighbor(*ip, *mac),
-            Input::HelloReceived { hello, mac } => {
+            Input::HelloReceived { hello, mac, is_unicast } => {
                 let is_new = self.unicast.on_neighbor(node_ip(host_of(*mac)), *mac);
-                self.unicast.on_hello(received, hello, *mac, is_multicast);
+                self.unicast.on_hello(received, hello, *mac, !is_unicast);
                 is_new
             }
             _ => false,
@@ -139,9 +139,9 @@ impl Process {
             let input = self.news.remove(0);
             return Some(self.machine.handle_input(self.time(clock), input));
         }
-        if let Some((received, input, is_multicast)) = self.socket.pop_front() {
+        if let Some((received, input)) = self.socket.pop_front() {
             let received = self.time(received);
-            self.note_peer(received, &input, is_multicast);
+            self.note_peer(received, &input);
             return Some(self.machine.handle_input(received, input));
         }
         let now = self.time(clock);
@@ -277,7 +277,8 @@ impl Run {
             Said::Hello(hello) => {
                 // Version 0.6.0 neither sends this flag nor reads it.
                 let fence_yields = hello.fence_yields && has_flag;
-                Input::HelloReceived { hello: Hello { fence_yields, ..hello.clone() }, mac }
+                let hello = Hello { fence_yields, ..hello.clone() };
+                Input::HelloReceived { hello, mac, is_unicast: frame.to.is_some() }
             }
             Said::Answer(ip, mac) => {
                 Input::NeighborReceived { ip: *ip, mac: *mac, gratuitous: false }
@@ -308,7 +309,7 @@ impl Run {
                     groups.map(|(id, owned)| ((*id, owned.since), (clock, owned.vips.len()))),
                 );
             }
-            process.hear(clock, input, frame.to.is_none());
+            process.hear(clock, input);
         }
         if let Said::Answer(ip, _) | Said::Announcement(ip) | Said::RouterRequest(ip) = &frame.said
         {

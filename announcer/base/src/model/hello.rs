@@ -197,7 +197,7 @@ pub enum HelloKind {
     #[default]
     #[serde(rename = "Nothing")]
     Regular,
-    /// Solicitation: all receivers respond immediately with a hello to the sender.
+    /// Solicitation: receivers respond with a hello to the sender, unless their next hello to all will do.
     #[serde(rename = "RollCall")]
     Solicit,
     /// Last hello before shutdown: the sender is to be removed from the members.

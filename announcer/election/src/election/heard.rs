@@ -1,16 +1,23 @@
 //! What is heard of other members, for those who read and write Leases: where hellos tell it, the API server need not be
 //! asked.
 
+use crate::election::failure_detector::MAX_TIMEOUT;
+use crate::election::members::Member;
+use crate::election::timers::Timer;
 use crate::election::{ElectionEvent, HelloElection, Output};
 use crate::model::heard_members::{HeardMembers, HeardNodes};
 use crate::model::hello::GroupId;
 use crate::model::recorded_owners::is_named_by_lease;
+use crate::model::segment_size::is_large_segment;
 use std::sync::Arc;
+use std::time::Duration;
 use types::kubernetes::{Access, Role};
 use types::state_machine::Time;
 
 /// Number of other live members from which on the loss of one leaves a witness for its successor.
 const MIN_WITNESSES: usize = 2;
+/// Time after the end of a silence in which the next one may be another delay.
+const FLAP_MEMORY: Duration = Duration::from_secs(10);
 
 impl HelloElection {
     /// Returns what is heard of other members; another pointer after each change.
@@ -21,11 +28,20 @@ impl HelloElection {
 
     /// Updates [`Self::heard_members`]. Members that join, leave or fall silent cause an evaluation, and so this.
     pub(super) fn update_heard_members(&mut self, now: Time) {
-        let is_owner_heard =
-            |group_id: &GroupId| self.members.live_claimant(*group_id, now).is_some();
+        let silent = self.members.all().filter(|member| member.is_silent(now));
+        let next_change =
+            silent.map(|member| self.heard_until(member)).filter(|at| *at > now).min();
+        if let Some(at) = next_change {
+            self.timers.set_no_later(Timer::Evaluation, at);
+        }
+        let heard_members = || self.members.all().filter(|member| now < self.heard_until(member));
+        let is_owner_heard = |group_id: &GroupId| {
+            let owner = self.members.claimant(*group_id, now);
+            owner.is_some_and(|(owner, _)| now < self.heard_until(owner))
+        };
         let named = self.desired.groups.iter().filter(|(_, group)| is_named_by_lease(&group.name));
         let announcers =
-            || self.members.live(now).filter(|member| self.is_candidate(member, Role::Services));
+            || heard_members().filter(|member| self.is_candidate(member, Role::Services));
         let running = announcers().filter(|member| !member.shutting_down);
         let confirmed =
             announcers().filter(|member| member.health.services_access == Access::Confirmed);
@@ -51,13 +67,25 @@ impl HelloElection {
                 .any(|member| !member.knows_egress && self.is_candidate(member, Role::Services)),
             owned_groups: named.map(|(id, _)| *id).filter(is_owner_heard).collect(),
             service_candidates: service_candidates.collect(),
-            has_witnesses: self.members.live(now).count() >= MIN_WITNESSES,
+            has_witnesses: heard_members().count() >= MIN_WITNESSES,
             address_conflicts: self.heard_members.address_conflicts,
             restarting_owners: self.restarting_owners_to_check(now),
             lossy_nodes: lossy.map(|member| member.sender.node.clone()).collect(),
         };
         if heard != *self.heard_members {
             self.heard_members = Arc::new(heard);
+        }
+    }
+
+    /// Returns until when `member` counts as heard without another hello (E5). Each change makes every node plan again and ping
+    /// all others. On a large segment that work would make more members late, so one that keeps falling silent is given more time.
+    fn heard_until(&self, member: &Member) -> Time {
+        let is_flapping =
+            member.returned_at.is_some_and(|at| member.received_at < at + FLAP_MEMORY);
+        if is_flapping && is_large_segment(self.members.count()) {
+            member.silent_at().max(member.last_hello_at + MAX_TIMEOUT)
+        } else {
+            member.silent_at()
         }
     }
 

@@ -22,12 +22,14 @@
 
 use crate::election::address_probe::NOBODY;
 use crate::election::fence_time::{max_delay, short_fence_time};
+use crate::election::hello_budget::slow_request_interval;
 use crate::election::members::Member;
 use crate::election::ranking::PROBING_RANKS;
 use crate::election::{HelloElection, Output};
 use crate::model::arp_budget::{ArpBudget, BUDGET_WINDOW, Purpose};
 use crate::model::forwarding_advert::NodeAddresses;
 use crate::model::hello::{GroupId, SenderId};
+use crate::model::segment_size::is_large_segment;
 use std::collections::{BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -36,8 +38,6 @@ use types::state_machine::Time;
 
 /// Probes in one round; three, so that a lost frame does not make a live owner look dead.
 const KERNEL_PROBES_PER_ROUND: u8 = 3;
-/// Time between two requests for hellos while the process of the owner restarts: every member answers them.
-const RESTART_REQUEST_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest time between two probes.
 const KERNEL_PROBE_SPACING: Duration = Duration::from_millis(10);
 /// Time between the rounds of the first rank while the kernel answers.
@@ -73,31 +73,85 @@ impl HelloElection {
             })
             .map(|member| member.id)
             .collect();
-        let mut has_new_probe = false;
+        // Members whose probe begins, sends a frame, or turns out to be unanswered.
+        let mut probed = BTreeSet::new();
         for id in suspects {
             if let Some(probe) = self.new_kernel_probe(now, id) {
                 self.kernel_probes.insert(id, probe);
-                self.flags.needs_evaluation = true;
-                has_new_probe = true;
+                // Nothing is decided about an owner that is only late.
+                self.flags.needs_evaluation |=
+                    self.members.get(id).is_some_and(|member| member.is_silent(now));
+                probed.insert(id);
             } else if self.is_backup_for_new_suspect(now, id) {
                 // If the first ranks were lost with the owner, nothing is received. That would look like a fault of this
                 // node's own interface, and extend the owner's deadline.
                 self.ask_witnesses(now);
             }
         }
-        let before = outputs.len();
-        for probe in self.kernel_probes.values_mut() {
+        for (id, probe) in &mut self.kernel_probes {
+            let (frames_before, was_unanswered) = (outputs.len(), probe.is_unanswered());
             probe.poll(now, &self.budget, self.interface.ping_sources, outputs);
+            if outputs.len() > frames_before || (probe.is_unanswered() && !was_unanswered) {
+                probed.insert(*id);
+            }
         }
-        if has_new_probe || outputs.len() > before {
-            let mut probed = self.kernel_probes.keys().filter_map(|id| self.members.get(*id));
-            // The kernel of a process that restarts answers for long; its process does not.
-            let interval = if probed.all(|member| member.is_restarting(now)) {
-                RESTART_REQUEST_INTERVAL
-            } else {
-                self.options.interval
+        if !probed.is_empty() {
+            self.request_hellos_for_probes(now, &probed);
+        }
+        self.hold_back_later_ranks(now);
+    }
+
+    /// Lets a node that owns nothing send a hello when a probed owner falls silent, unless it has sent one since the probe began.
+    /// Later ranks would take it for lost, and probe too (E13).
+    fn hold_back_later_ranks(&mut self, now: Time) {
+        let last_hello_at = self.hello_queue.previous_hello_at();
+        let mut owners = self.kernel_probes.keys().filter_map(|id| self.members.get(*id));
+        if self.owns_nothing()
+            && now.since(last_hello_at) >= self.request_interval()
+            && owners.any(|owner| owner.is_silent(now) && last_hello_at < owner.suspect_at())
+        {
+            self.hello_queue.mark_urgent();
+        }
+    }
+
+    /// Requests hellos because of the `probed` members (E14). One that is only late sends its hello as soon as it can, and each frame
+    /// to it costs CPU time that it lacks. So requests are rare unless its kernel does not answer either, or its hellos get lost.
+    fn request_hellos_for_probes(&mut self, now: Time, probed: &BTreeSet<SenderId>) {
+        let mut interval = slow_request_interval(self.members.count());
+        for id in probed {
+            let (Some(probe), Some(member)) = (self.kernel_probes.get(id), self.members.get(*id))
+            else {
+                continue;
             };
-            self.hello_queue.request_hellos(now, interval);
+            // The kernel of a process that restarts answers for long; its process does not.
+            let may_be_lost = member.has_lost_hellos() && !member.is_restarting(now);
+            if !probe.is_unanswered() && !may_be_lost {
+                continue;
+            }
+            // On a large segment the others are asked only for a takeover.
+            if probe.is_unanswered() || !is_large_segment(self.members.count()) {
+                interval = Duration::ZERO;
+            }
+            if probe.requested_at.is_none_or(|at| now.since(at) >= self.options.interval) {
+                self.request_hello_from_suspect(now, *id);
+            }
+        }
+        self.hello_queue.request_hellos(now, interval.max(self.request_interval()));
+    }
+
+    /// Repeats a request to all members for each probed one: only multicast may be lost (E3).
+    pub(super) fn request_hellos_from_suspects(&mut self, now: Time) {
+        for id in Vec::from_iter(self.kernel_probes.keys().copied()) {
+            self.request_hello_from_suspect(now, id);
+        }
+    }
+
+    fn request_hello_from_suspect(&mut self, now: Time, id: SenderId) {
+        if let (Some(probe), Some(member)) = (self.kernel_probes.get_mut(&id), self.members.get(id))
+        {
+            probe.requested_at = Some(now);
+            let mac = member.mac;
+            self.request_hello_from(mac);
         }
     }
 
@@ -123,12 +177,13 @@ impl HelloElection {
             .members
             .get(id)
             .filter(|member| is_new(member.suspect_at()) || is_new(member.silent_at()));
-        let mut ranks = member.into_iter().flat_map(Member::claims).filter_map(|(group_id, _)| {
-            let group = self.desired.groups.get(&group_id)?;
+        let Some(member) = member else { return false };
+        member.claims().any(|(group_id, _)| {
+            let Some(group) = self.desired.groups.get(&group_id) else { return false };
             let ranking = self.ranking(now, group_id, group);
-            Some(ranking.rank(ranking.our_key()?, Some(id)))
-        });
-        ranks.any(|rank| rank < PROBING_RANKS * 2)
+            let key = ranking.our_key();
+            key.is_some_and(|key| ranking.is_among_first(PROBING_RANKS * 2, key, member))
+        })
     }
 
     /// Returns a probe of the member `id`, if this node is among the first ranks for any of its groups.
@@ -140,8 +195,8 @@ impl HelloElection {
             let Some(group) = self.desired.groups.get(&group_id) else { continue };
             let ranking = self.ranking(now, group_id, group);
             let Some(our_key) = ranking.our_key() else { continue };
-            may_take_over |= ranking.rank_to_replace_owner(our_key, member) < PROBING_RANKS;
-            is_first |= ranking.rank(our_key, Some(id)) == 0;
+            may_take_over |= ranking.has_probing_rank(our_key, member);
+            is_first |= ranking.is_among_first(1, our_key, member);
             if samples.len() < MAX_SAMPLES {
                 samples.extend(group.l2_vips().first().map(|vip| vip.ip()));
             } else if is_first {
@@ -223,6 +278,8 @@ pub(super) struct KernelProbe {
     macs: BTreeSet<MacAddress>,
     /// Beginning of the silence that this probe is for.
     last_hello_at: Time,
+    /// Last time that the member was asked for a hello.
+    requested_at: Option<Time>,
     sent: u8,
     is_past_cutoff: bool,
     status: KernelStatus,
@@ -268,6 +325,7 @@ impl KernelProbe {
             status,
             targets: samples.iter().flat_map(|ip| macs.iter().map(|mac| (*ip, *mac))).collect(),
             macs: member.macs.clone(),
+            requested_at: None,
             sent: 0,
             is_past_cutoff: false,
             last_hello_at: member.last_hello_at,
@@ -349,6 +407,11 @@ impl KernelProbe {
             }
             status => status,
         }
+    }
+
+    /// Returns whether a probe of this round has had no answer, or there is no address to ask for.
+    fn is_unanswered(&self) -> bool {
+        self.sent > 1 || self.targets.is_empty()
     }
 
     pub(super) fn next_probe_at(&self) -> Option<Time> {

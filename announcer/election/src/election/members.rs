@@ -58,6 +58,8 @@ pub(super) struct Member {
     is_extended: bool,
     /// Arrival of the last hello; unlike `last_hello_at` it is never postponed.
     pub(super) received_at: Time,
+    /// Arrival of the last hello that ended a silence.
+    pub(super) returned_at: Option<Time>,
     pub(super) receives_us: bool,
     pub(super) shutting_down: bool,
     pub(super) owned_count: u32,
@@ -76,6 +78,8 @@ pub(super) struct Member {
     failure_detector: FailureDetector,
     /// Time without a hello after which it counts as silent.
     timeout: Duration,
+    /// Half of it. It is needed for every member with every frame, and a division takes long.
+    half_timeout: Duration,
     claims_by_group: BTreeMap<GroupId, MemberClaim>,
 }
 
@@ -120,6 +124,7 @@ impl Member {
             last_hello_at: now,
             is_extended: false,
             received_at: now,
+            returned_at: None,
             receives_us: false,
             shutting_down: false,
             owned_count: 0,
@@ -131,6 +136,7 @@ impl Member {
             loss: LossMeter::default(),
             failure_detector: FailureDetector::default(),
             timeout: hello.interval,
+            half_timeout: hello.interval / 2,
             claims_by_group: BTreeMap::new(),
         }
     }
@@ -138,7 +144,12 @@ impl Member {
     /// Records that the member was considered lost although it is alive.
     fn record_false_positive(&mut self, now: Time) {
         self.failure_detector.record_false_positive(now);
+        self.update_timeout();
+    }
+
+    fn update_timeout(&mut self) {
         self.timeout = self.failure_detector.timeout(self.interval);
+        self.half_timeout = self.timeout / 2;
     }
 
     /// Returns whether lost hellos explain the silence: the member sent them, and the network dropped them.
@@ -169,7 +180,7 @@ impl Member {
 
     /// Returns the time at which a silence is suspicious and probes begin: half of the timeout.
     pub(super) fn suspect_at(&self) -> Time {
-        self.last_hello_at + self.timeout / 2
+        self.last_hello_at + self.half_timeout
     }
 
     /// Returns whether hellos of it were lost in the last seconds.
@@ -405,6 +416,11 @@ impl Members {
         if was_silent {
             self.changed_at = now;
         }
+        // It may have counted as silent until this frame extended its deadline (E6).
+        let has_returned = !member.is_recently_heard(now);
+        if has_returned {
+            member.returned_at = Some(now);
+        }
         let loss_changed = member.loss.record_hello(now, hello, was_silent);
         member.sequence = hello.sequence;
         member.round = hello.multicast_sequence();
@@ -413,7 +429,7 @@ impl Members {
         member.received_at = member.received_at.max(now);
         member.failure_detector.record_hello(lost_hellos);
         let properties_changed = member.update_properties(hello, mac, us);
-        member.timeout = member.failure_detector.timeout(member.interval);
+        member.update_timeout();
         let claims_changed = member.apply_statements(hello, now);
         member.update_kept_groups(hello, now);
         if claims_changed || is_new {
@@ -424,7 +440,7 @@ impl Members {
             self.changed_at = now;
         }
         HelloEffect {
-            changed: is_new || properties_changed || claims_changed || was_silent || loss_changed,
+            changed: is_new || properties_changed || claims_changed || has_returned || loss_changed,
             is_new,
             lost_hellos,
             is_stale: false,
@@ -479,11 +495,13 @@ impl Members {
     /// Extends the deadlines of members that seemed to fall silent between `since` and `now`, when no frame of any host
     /// was received: this node may have been the one that received nothing (E6).
     pub(super) fn extend_deadlines(&mut self, since: Time, now: Time) {
-        let silence = now.since(since);
+        // Probes are sent after half of the timeout; an answer to them within three quarters shows that the segment works.
+        let longest_timeout = now.since(since).saturating_mul(4) / 3;
         for member in &mut self.sorted {
-            let timeout = member.timeout;
-            // Probes are sent after half of the timeout; an answer to them in time shows that the segment works.
-            if !member.is_extended && silence >= timeout * 3 / 4 && member.silent_at() > since {
+            if !member.is_extended
+                && member.timeout <= longest_timeout
+                && member.silent_at() > since
+            {
                 member.last_hello_at = now;
                 member.is_extended = true;
             }
@@ -516,6 +534,11 @@ impl Members {
         self.sorted.iter()
     }
 
+    /// Returns the number of members, with the silent ones.
+    pub(super) const fn count(&self) -> usize {
+        self.sorted.len()
+    }
+
     /// Returns the members that are not silent.
     pub(super) fn live(&self, now: Time) -> impl Iterator<Item = &Member> {
         self.all().filter(move |member| !member.is_silent(now))
@@ -531,6 +554,11 @@ impl Members {
             && !self.all().any(|member| {
                 member.sender.node == *node && member.sender.instance_name() == us.instance_name()
             })
+    }
+
+    /// Returns whether a member has become silent after `since`.
+    pub(super) fn has_fallen_silent(&self, since: Time, now: Time) -> bool {
+        self.all().any(|member| !member.is_silent(since) && member.is_silent(now))
     }
 
     /// Returns the next time at which a member becomes silent, or the silence of an owner suspicious.

@@ -129,18 +129,32 @@ impl<'a> Ranking<'a> {
         u32::try_from(self.members_ahead(key, owner).count()).unwrap_or(u32::MAX)
     }
 
+    /// Returns whether `key` has one of the first `ranks` behind the `owner`. For most nodes a look at a few members tells that.
+    pub(super) fn is_among_first(self, ranks: u32, key: RankKey, owner: &Member) -> bool {
+        let ranks = usize::try_from(ranks).unwrap_or(usize::MAX);
+        self.members_ahead(key, Some(owner.id)).take(ranks).count() < ranks
+    }
+
     /// Returns the rank of `key` after the silence of the `owner` (E13).
     ///
-    /// Ranks 0 to 2 send a hello after half the owner's timeout. Where none of them does, they were lost together with the
+    /// Ranks 0 to 2 send a hello in the second half of the owner's timeout. Where none of them does, they were lost together with the
     /// owner (one rack, one hypervisor), and the next three take their place.
     pub(super) fn rank_to_replace_owner(self, key: RankKey, owner: &Member) -> u32 {
         let rank = self.rank(key, Some(owner.id));
-        if rank < PROBING_RANKS || self.now < self.moves_up_at(rank, owner) {
-            return rank;
+        if self.has_probing_rank(key, owner) { rank % PROBING_RANKS } else { rank }
+    }
+
+    /// Returns whether `key` is among the ranks that probe the `owner`, or has moved up to them. Every node asks this for every late
+    /// owner, so it stops at the first member that settles it.
+    pub(super) fn has_probing_rank(self, key: RankKey, owner: &Member) -> bool {
+        let mut are_lost = true;
+        for (rank, member) in (1..).zip(self.members_ahead(key, Some(owner.id))) {
+            are_lost &= member.last_hello_at < owner.suspect_at();
+            if rank >= PROBING_RANKS && (!are_lost || self.now < self.moves_up_at(rank, owner)) {
+                return false;
+            }
         }
-        let mut ahead = self.members_ahead(key, Some(owner.id));
-        let are_lost = ahead.all(|member| member.last_hello_at < owner.suspect_at());
-        if are_lost { rank % PROBING_RANKS } else { rank }
+        true
     }
 
     /// Returns until when `rank` waits for a hello of the ranks before it, after the silence of the `owner`.

@@ -86,7 +86,13 @@ impl HelloElection {
         }
     }
 
-    pub(super) fn on_hello(&mut self, now: Time, mut hello: Hello, mac: MacAddress) {
+    pub(super) fn on_hello(
+        &mut self,
+        now: Time,
+        mut hello: Hello,
+        mac: MacAddress,
+        is_unicast: bool,
+    ) {
         let groups =
             [hello.candidate_groups.control_plane, self.desired.candidate_groups.control_plane];
         let is_of_other_group = self.options.policy.ignore_other_groups
@@ -139,8 +145,7 @@ impl HelloElection {
         if effect.lost_hellos > 0 && !effect.is_new {
             self.events.push(ElectionEvent::HellosLost(effect.lost_hellos));
         }
-        // E3
-        if hello.kind == HelloKind::Solicit {
+        if hello.kind == HelloKind::Solicit && self.should_answer(id, is_unicast) {
             self.hello_queue.queue_answer(mac, None);
         }
         self.flags.needs_evaluation |= effect.changed;

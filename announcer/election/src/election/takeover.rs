@@ -9,6 +9,7 @@ use crate::election::timers::Timer;
 use crate::election::{GroupState, HelloElection};
 use crate::model::hello::{Epoch, GroupId, ReportedState};
 use crate::model::recorded_owners::GroupHolder;
+use crate::model::segment_size::is_large_segment;
 use crate::model::vip_groups::{TakeoverReason, VipGroup};
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,10 +75,7 @@ impl HelloElection {
     /// Takes over groups that are due, and releases those that are not wanted any more.
     pub(super) fn evaluate_groups(&mut self, now: Time) {
         let is_due = self.timers.is_expired(Timer::Evaluation, now);
-        let is_silence_due = self
-            .members
-            .next_suspect_or_silent_at(self.times.last_timeout_at)
-            .is_some_and(|at| now >= at);
+        let is_silence_due = self.members.has_fallen_silent(self.times.last_timeout_at, now);
         if !(self.flags.needs_evaluation || is_due || is_silence_due) {
             return;
         }
@@ -121,7 +119,7 @@ impl HelloElection {
             }
             Decision::TakeOver(takeover) => self.take_over(now, group_id, group, takeover),
             Decision::RequestHellos(takeover) => {
-                self.hello_queue.request_hellos(now, self.options.interval);
+                self.hello_queue.request_hellos(now, self.request_interval());
                 let decision = takeover.map_or(self.wait_for_recheck(now), Decision::TakeOver);
                 self.apply_decision(now, group_id, group, decision);
             }
@@ -166,7 +164,7 @@ impl HelloElection {
             );
         }
         if !owner.is_silent(now) {
-            let is_first = ranking.rank(our_key, Some(owner.id)) == 0;
+            let is_first = ranking.is_among_first(1, our_key, owner);
             return if is_first { Decision::StandBy } else { Decision::DoNothing };
         }
         let reason = TakeoverReason::OwnerSilent(owner.sender.node.clone());
@@ -246,7 +244,8 @@ impl HelloElection {
         let (since, reason) =
             unowned_since.unwrap_or_else(|| self.unowned_start_and_reason(now, group_id));
         let first_claim_at = Time::at(self.first_claim_delay(group_id));
-        let start = since.max(settled_at).max(first_claim_at) + failing_delay;
+        let start = since.max(settled_at).max(first_claim_at).max(self.all_owners_heard_at());
+        let start = start + failing_delay;
         // The routes of the process before this one are withdrawn a moment after the start (E62).
         let takes_back = group.routed
             && self.lease(now, group_id).names_this_node()
@@ -267,6 +266,15 @@ impl HelloElection {
             self.require_witness(ranking, recently, takeover)
         };
         Evaluation { decision, unowned_since: Some((since, reason)) }
+    }
+
+    /// Returns when every owner has had time for two hellos since the carrier came (E18). On a large segment an owner does not answer
+    /// all nodes that start at once, and its hellos may be further apart than the listening time.
+    fn all_owners_heard_at(&self) -> Time {
+        if !is_large_segment(self.members.count()) {
+            return Time::START;
+        }
+        self.connectivity.listening_since() + self.shared_interval().max(self.options.interval) * 2
     }
 
     /// Returns from when a group that has just been found without owner counts as unowned, and why.

@@ -3,6 +3,7 @@
 mod access;
 mod control_plane;
 mod former_owner;
+mod large_segments;
 mod lost_hellos;
 mod network;
 mod other_clusters;

@@ -3,6 +3,7 @@
 use crate::election::connectivity::WitnessStatus;
 use crate::election::failure_detector::TIMEOUT_INTERVALS;
 use crate::election::frame::MAX_MACS;
+use crate::election::hello_budget::{UnicastBudget, request_interval};
 use crate::election::members::Member;
 use crate::election::timers::Timer;
 use crate::election::{ElectionEvent, HelloElection, Output, ReleaseReason};
@@ -11,6 +12,7 @@ use crate::model::hello::{
     Statement,
 };
 use crate::model::lifetime::UNFENCED_LIFETIME;
+use crate::model::segment_size::is_large_segment;
 use crate::model::vip_groups::{RESTART_TIME, TakeoverReason};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,6 +25,8 @@ const MAX_HEARD_LIST: usize = 64;
 const MAX_TAKEOVER_UNICASTS: usize = 8;
 /// Shortest hello interval for each member with a short one: together they stay below 1,000 hellos a second.
 const MIN_INTERVAL_PER_SENDER: Duration = Duration::from_millis(1);
+/// Limit of that interval: the short fence time must not end between two hellos.
+const MAX_SHARED_INTERVAL: Duration = Duration::from_millis(400);
 /// Interval of probes while nothing is received on the segment.
 const ISOLATION_PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// Number of times that a change is sent, in case a hello is lost.
@@ -47,7 +51,7 @@ impl HelloElection {
         if self.hello_queue.is_hello_request_pending() {
             self.ask_witnesses(now);
         }
-        let hello_interval = self.update_hello_interval(now);
+        let hello_interval = self.update_hello_interval();
         for _ in 0..self.hello_queue.take_due_hello_count(now, hello_interval) {
             let is_last = self.hello_queue.take_goodbye();
             let mut hello =
@@ -57,15 +61,21 @@ impl HelloElection {
             hello.statements = statements(&page, |group_id| self.statement_for(now, group_id));
             hello.kind = self.take_hello_kind(is_last);
             for mac in self.unicast_targets(now, &hello) {
-                outputs.push(Output::SendHello { hello: hello.clone(), to: Some(mac) });
+                if self.take_unicast_budget(now) {
+                    outputs.push(Output::SendHello { hello: hello.clone(), to: Some(mac) });
+                }
+            }
+            if hello.kind == HelloKind::Solicit {
+                self.request_hellos_from_suspects(now);
             }
             outputs.push(Output::SendHello { hello, to: None });
+            self.hello_queue.previous_hello_at = now;
             if self.is_restarting(now) {
                 self.count_restart_hello(now);
             }
         }
-        for (mac, groups) in self.hello_queue.take_answers() {
-            outputs.extend(self.unicast_answers(now, hello_interval, mac, &groups));
+        for (mac, unicast) in self.hello_queue.take_unicasts() {
+            self.send_unicast_hellos(now, hello_interval, mac, &unicast, outputs);
         }
         if self.desired.shutting_down && self.owns_nothing() && self.hello_queue.has_sent_changes()
         {
@@ -74,32 +84,59 @@ impl HelloElection {
         self.hello_queue.prune_releases();
     }
 
-    /// Returns hellos for one member. Without requested groups, they state as many owned groups as fit into one hello.
-    fn unicast_answers(
+    /// Returns the shortest time between two requests to all members (E3).
+    pub(super) fn request_interval(&self) -> Duration {
+        request_interval(self.options.interval, self.members.count())
+    }
+
+    /// Counts a hello by unicast if the budget allows it.
+    fn take_unicast_budget(&mut self, now: Time) -> bool {
+        self.hello_queue.unicast_budget.take(now, self.options.interval, self.members.count())
+    }
+
+    /// Returns whether a hello of this process is so late at `now` that members may probe its kernel (E14).
+    pub(super) fn is_hello_late(&self, now: Time) -> bool {
+        now > self.hello_queue.next_hello_at + self.options.interval / 2
+    }
+
+    /// Returns whether a request for hellos of the member `id` needs an answer by unicast (E3).
+    pub(super) fn should_answer(&self, id: SenderId, is_unicast: bool) -> bool {
+        // The hellos that many owners send anyway tell a member that hears them all that it needs.
+        let is_one_of_many_owners = !self.owns_nothing() && is_large_segment(self.owner_count());
+        let is_heard = self.members.get(id).is_some_and(|member| member.receives_us);
+        is_unicast || !is_one_of_many_owners || !is_heard
+    }
+
+    /// Sends hellos to one member. Without requested groups, they state as many owned groups as fit into one hello.
+    fn send_unicast_hellos(
         &mut self,
         now: Time,
         hello_interval: Duration,
         mac: MacAddress,
-        groups: &BTreeSet<GroupId>,
-    ) -> Vec<Output> {
-        let mut hello = self.new_hello(now, hello_interval);
-
-        let page: Vec<GroupId> = if groups.is_empty() {
+        unicast: &QueuedUnicast,
+        outputs: &mut Vec<Output>,
+    ) {
+        let groups: Vec<GroupId> = if unicast.groups.is_empty() {
             self.index.owned.iter().copied().take(STATEMENTS_PER_HELLO).collect()
         } else {
-            groups.iter().copied().collect()
+            unicast.groups.iter().copied().collect()
         };
-        let mut outputs = Vec::new();
-        for part in page.chunks(STATEMENTS_PER_HELLO) {
-            hello.sequence = self.hello_queue.next_unicast_sequence();
-            hello.statements = statements(part, |group_id| self.statement_for(now, group_id));
-            outputs.push(Output::SendHello { hello: hello.clone(), to: Some(mac) });
+        let mut pages = Vec::from_iter(groups.chunks(STATEMENTS_PER_HELLO));
+        if pages.is_empty() {
+            pages.push(&[]);
         }
-        if outputs.is_empty() {
+        for page in pages {
+            if !self.take_unicast_budget(now) {
+                return;
+            }
+            let mut hello = self.new_hello(now, hello_interval);
             hello.sequence = self.hello_queue.next_unicast_sequence();
+            hello.statements = statements(page, |group_id| self.statement_for(now, group_id));
+            if unicast.is_request {
+                hello.kind = HelloKind::Solicit;
+            }
             outputs.push(Output::SendHello { hello, to: Some(mac) });
         }
-        outputs
     }
 
     fn take_hello_kind(&mut self, is_last: bool) -> HelloKind {
@@ -188,16 +225,12 @@ impl HelloElection {
     }
 
     /// Returns the hello interval: the configured one for an owner, longer where many members send (E1).
-    fn update_hello_interval(&mut self, now: Time) -> Duration {
+    fn update_hello_interval(&mut self) -> Duration {
         let hello_interval = self.options.interval;
         if let Some(idle_interval) = self.idle_interval() {
             return hello_interval.max(idle_interval);
         }
-        let has_short_interval = |member: &&Member| member.interval < FIRST_RANK_HELLO_INTERVAL;
-        let senders = self.members.live(now).filter(has_short_interval).count() + 1;
-        let shortest =
-            MIN_INTERVAL_PER_SENDER.saturating_mul(u32::try_from(senders).unwrap_or(u32::MAX));
-        let raised_interval = shortest.max(hello_interval);
+        let raised_interval = self.shared_interval().max(hello_interval);
         if self.raised_interval != raised_interval && raised_interval > hello_interval {
             self.events.push(ElectionEvent::HelloIntervalRaised(raised_interval));
         }
@@ -205,13 +238,28 @@ impl HelloElection {
         raised_interval
     }
 
-    /// Returns the members that get the hello by unicast as well: live ones that do not receive ours, and, with a hello
-    /// request, those whose silence is being investigated. Only multicast may be lost; then other nodes would take the
-    /// same group without owner, so some of them are told of such a takeover, too (E3).
+    /// Returns the shortest hello interval for the number of owners (E1). Silent ones count: otherwise all would send more often
+    /// just when hellos are late.
+    pub(super) fn shared_interval(&self) -> Duration {
+        let sends_often = |member: &&Member| {
+            member.owned_count > 0 || member.interval < FIRST_RANK_HELLO_INTERVAL
+        };
+        let senders = self.members.all().filter(sends_often).count() + 1;
+        let senders = u32::try_from(senders).unwrap_or(u32::MAX);
+        MIN_INTERVAL_PER_SENDER.saturating_mul(senders).min(MAX_SHARED_INTERVAL)
+    }
+
+    /// Returns the members that get the hello by unicast as well: live ones that do not receive ours. Only multicast may be
+    /// lost; then other nodes would take the same group without owner, so some of them are told of such a takeover, too (E3).
     fn unicast_targets(&self, now: Time, hello: &Hello) -> BTreeSet<MacAddress> {
+        // A member that has missed a late hello needs no copies. On a large segment each of its hellos brings it one: if all owners
+        // sent it copies until its next one, it would have twice the work.
+        let queue = &self.hello_queue;
+        let is_large = is_large_segment(self.members.count());
+        let since = if is_large { queue.previous_hello_at } else { Time::START };
+        let since = since.max(queue.last_late_hello_at);
         let not_receiving = self.members.live(now).filter(|member| !member.receives_us);
-        let probed = self.kernel_probes.keys().filter(|_| hello.kind == HelloKind::Solicit);
-        let suspects = probed.filter_map(|id| self.members.get(*id));
+        let not_receiving = not_receiving.filter(|member| member.received_at > since);
         let acquired =
             hello.statements.iter().filter(|statement| statement.state == ReportedState::Acquiring);
         let mut acquired = acquired.filter_map(|statement| self.held(statement.group));
@@ -230,7 +278,7 @@ impl HelloElection {
         } else {
             0
         });
-        not_receiving.chain(suspects).chain(others).map(|member| member.mac).collect()
+        not_receiving.chain(others).map(|member| member.mac).collect()
     }
 
     /// Probes a silent segment, and releases everything when this node is isolated (E32).
@@ -244,7 +292,8 @@ impl HelloElection {
         if self.timers.is_expired(Timer::IsolationProbe, now) {
             self.timers.set(Timer::IsolationProbe, now + ISOLATION_PROBE_INTERVAL);
             self.ask_witnesses(now);
-            self.hello_queue.request_hellos(now, ISOLATION_PROBE_INTERVAL);
+            let interval = ISOLATION_PROBE_INTERVAL.max(self.shared_interval());
+            self.hello_queue.request_hellos(now, interval);
         }
         if !self.connectivity.is_timed_out(now) {
             return;
@@ -299,18 +348,32 @@ pub(super) struct HelloQueue {
     sequence: u64,
     /// Time of the next hello.
     next_hello_at: Time,
+    /// Time of the last hello to all members.
+    previous_hello_at: Time,
+    /// Time of the last hello that was more than an interval late.
+    last_late_hello_at: Time,
     /// Groups with a changed statement, and how many times it still has to be sent.
     changed: BTreeMap<GroupId, u8>,
     /// Groups that this node released, after their addresses have left the interface.
     released: BTreeMap<GroupId, Epoch>,
     /// Last group of the rotation.
     last_in_rotation: Option<GroupId>,
-    /// Members to answer by unicast, and the groups to state.
-    answers: BTreeMap<MacAddress, BTreeSet<GroupId>>,
+    /// Members that get a hello of their own.
+    unicasts: BTreeMap<MacAddress, QueuedUnicast>,
+    unicast_budget: UnicastBudget,
     urgent: bool,
     /// Time of the last hello request, and its state.
     hello_request: Option<(Time, HelloRequestState)>,
     goodbye: Option<GoodbyeState>,
+}
+
+/// What one member is sent by unicast.
+#[derive(Debug, Clone, Default)]
+struct QueuedUnicast {
+    /// The groups to state.
+    groups: BTreeSet<GroupId>,
+    /// Whether the member has to answer.
+    is_request: bool,
 }
 
 /// State of a request for hellos of all members.
@@ -351,7 +414,7 @@ impl HelloQueue {
 
     /// Queues an answer to the member at `mac`, with a statement about the group if there is one.
     pub(super) fn queue_answer(&mut self, mac: MacAddress, group_id: Option<GroupId>) {
-        let groups = self.answers.entry(mac).or_default();
+        let groups = &mut self.unicasts.entry(mac).or_default().groups;
         if groups.len() < MAX_GROUPS_PER_ANSWER {
             groups.extend(group_id);
         }
@@ -363,6 +426,11 @@ impl HelloQueue {
             self.hello_request = Some((now, HelloRequestState::Pending));
             self.urgent = true;
         }
+    }
+
+    /// Requests a hello from the member at `mac` alone.
+    pub(super) fn request_hello_from(&mut self, mac: MacAddress) {
+        self.unicasts.entry(mac).or_default().is_request = true;
     }
 
     /// Returns whether the next hello has to request hellos; true once for each request.
@@ -392,6 +460,10 @@ impl HelloQueue {
         is_due
     }
 
+    pub(super) const fn previous_hello_at(&self) -> Time {
+        self.previous_hello_at
+    }
+
     pub(super) fn has_sent_goodbye(&self) -> bool {
         self.goodbye == Some(GoodbyeState::Sent)
     }
@@ -401,8 +473,8 @@ impl HelloQueue {
         self.urgent = true;
     }
 
-    fn take_answers(&mut self) -> BTreeMap<MacAddress, BTreeSet<GroupId>> {
-        std::mem::take(&mut self.answers)
+    fn take_unicasts(&mut self) -> BTreeMap<MacAddress, QueuedUnicast> {
+        std::mem::take(&mut self.unicasts)
     }
 
     /// Returns the sequence number of the next multicast hello.
@@ -432,6 +504,9 @@ impl HelloQueue {
         let pages = unsent.div_ceil(STATEMENTS_PER_HELLO).min(MAX_HELLOS_AT_ONCE);
         let count = if now >= self.next_hello_at { pages.max(1) } else { pages };
         let count = if std::mem::take(&mut self.urgent) { count.max(1) } else { count };
+        if now > self.next_hello_at + interval {
+            self.last_late_hello_at = now;
+        }
         if count > 0 {
             self.next_hello_at = now + interval;
         }
@@ -439,7 +514,7 @@ impl HelloQueue {
     }
 
     pub(super) fn next_hello_at(&self, now: Time) -> Time {
-        if self.urgent || !self.answers.is_empty() { now } else { self.next_hello_at }
+        if self.urgent || !self.unicasts.is_empty() { now } else { self.next_hello_at }
     }
 
     /// Returns the groups to state in the next hello: changed ones first, then the rotation of `owned`.

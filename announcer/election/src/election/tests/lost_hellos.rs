@@ -27,7 +27,9 @@ fn send_statement(
 ) {
     let hello = forged_hello(network, from, to, epoch, state);
     let (now, mac) = (network.now, network.nodes[from].mac);
-    network.nodes[to].election.handle_input(now, Input::HelloReceived { hello, mac });
+    network.nodes[to]
+        .election
+        .handle_input(now, Input::HelloReceived { hello, mac, is_unicast: false });
 }
 
 fn forged_hello(
@@ -191,7 +193,7 @@ fn released_group_waits_after_a_lost_hello_unless_its_owner_shuts_down() {
         release.kind = kind;
         let (now, mac) = (network.now, network.nodes[owner].mac);
         for hello in [claim, release] {
-            let input = Input::HelloReceived { hello, mac };
+            let input = Input::HelloReceived { hello, mac, is_unicast: false };
             network.nodes[first_rank].election.handle_input(now, input);
         }
         network.run(MS * 50);
@@ -262,7 +264,7 @@ fn unheard_owner_keeps_group_only_while_the_gateway_answers() {
         hello.recent_senders.clear();
         let (now, mac) = (network.now, network.nodes[other].mac);
         let election = &mut network.nodes[owner].election;
-        election.handle_input(now, Input::HelloReceived { hello, mac });
+        election.handle_input(now, Input::HelloReceived { hello, mac, is_unicast: false });
         if second <= 7 {
             election.handle_input(
                 now,
@@ -327,7 +329,7 @@ fn own_hello_that_comes_back_is_no_duplicate_name() {
     hello.candidate_groups.services = Some(default_group_id());
     let of_other_host = Hello { process_start: BootId(99), ..hello.clone() };
     for (hello, is_kept) in [(hello, true), (of_other_host, false)] {
-        let input = Input::HelloReceived { hello, mac: GATEWAY };
+        let input = Input::HelloReceived { hello, mac: GATEWAY, is_unicast: false };
         network.nodes[owner].election.handle_input(network.now, input);
         network.run(SECOND);
         assert_eq!(network.owners().contains(&owner), is_kept);
@@ -342,9 +344,10 @@ fn node_of_another_cluster_with_the_name_of_the_owner_moves_nothing() {
             let mut hello = forged_hello(&mut network, owner, receiver, 1, ReportedState::NotOwned);
             hello.process_start = BootId(99);
             hello.candidate_groups.services = Some(crate::model::hello::GroupId(7));
-            network.nodes[receiver]
-                .election
-                .handle_input(network.now, Input::HelloReceived { hello, mac: GATEWAY });
+            network.nodes[receiver].election.handle_input(
+                network.now,
+                Input::HelloReceived { hello, mac: GATEWAY, is_unicast: false },
+            );
         }
         network.run(MS * 30);
         assert_eq!(network.owners(), [owner]);

@@ -30,6 +30,8 @@ pub(crate) struct Node {
     pub(super) installed_vips: BTreeSet<Vip>,
     installed_groups: InstalledGroups,
     pub(super) events: Vec<ElectionEvent>,
+    /// Number of hellos that it has sent.
+    pub(super) hellos: usize,
     desired: DesiredState,
 }
 
@@ -267,12 +269,19 @@ impl SimulatedNetwork {
         match output {
             Output::Report(event) => self.nodes[from].events.push(event),
             Output::SendHello { mut hello, to } => {
+                self.nodes[from].hellos += 1;
                 if self.old_version == Some(from) {
                     hello.answer_time = None;
                 }
                 for node in self.receivers(from, to) {
-                    node.election
-                        .handle_input(now, Input::HelloReceived { hello: hello.clone(), mac });
+                    node.election.handle_input(
+                        now,
+                        Input::HelloReceived {
+                            hello: hello.clone(),
+                            mac,
+                            is_unicast: to.is_some(),
+                        },
+                    );
                 }
             }
             Output::SendPing { .. } => panic!("these nodes have no address to ping from"),
@@ -360,6 +369,7 @@ impl Node {
             installed_vips: BTreeSet::new(),
             installed_groups: InstalledGroups::default(),
             events: Vec::new(),
+            hellos: 0,
             desired: DesiredState {
                 groups: Arc::new(groups.clone()),
                 candidate_groups: crate::model::hello::CandidateGroups {
