@@ -376,7 +376,7 @@ impl Run {
             sequence: 0,
             plan_at: None,
         });
-        self.request_hellos(index);
+        self.request_hellos(index, None);
     }
 
     fn play(&mut self, time: Duration) -> Result<(), String> {
@@ -428,8 +428,9 @@ impl Run {
         self.transmit(node_at(address), asking, Frame::KernelAnswer);
     }
 
-    fn request_hellos(&mut self, from: usize) {
-        for to in 0..self.nodes.len() {
+    /// Asks the node with the hardware address `only` for a hello, or all nodes.
+    fn request_hellos(&mut self, from: usize, only: Option<MacAddress>) {
+        for to in (0..self.nodes.len()).filter(|to| only.is_none_or(|only| only == mac(*to))) {
             if self.is_connected(from, to) && !self.rng.one_in(self.loss) {
                 self.nodes[to].process.iter_mut().for_each(|process| process.hello_at = self.now);
             }
@@ -575,7 +576,8 @@ impl Run {
         }
         for output in outputs {
             match output {
-                Output::RequestHellos => self.request_hellos(index),
+                Output::RequestHellos => self.request_hellos(index, None),
+                Output::RequestHelloFrom(mac) => self.request_hellos(index, Some(mac)),
                 Output::SendProbe { ip, .. } => self.ask_kernel(index, ip),
                 // It is true, and only said: the ring goes on, and its connections are checked.
                 Output::Report(ForwardingFailure::TooManyNodes)

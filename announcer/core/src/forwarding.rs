@@ -113,6 +113,8 @@ pub enum Output {
     SendHello,
     /// Ask all members for a hello.
     RequestHellos,
+    /// Ask the member with this hardware address alone.
+    RequestHelloFrom(MacAddress),
     /// Send an ARP probe or a neighbor solicitation.
     SendProbe {
         /// Address to ask for.

@@ -130,6 +130,7 @@ impl ForwarderDriver {
             match output {
                 Output::SendHello => election.queue_hello(),
                 Output::RequestHellos => election.request_hellos(now),
+                Output::RequestHelloFrom(mac) => election.request_hello_from(mac),
                 Output::SendProbe { ip, to, permit } => {
                     probes.push(election::Output::SendProbe { ip, to, permit })
                 }

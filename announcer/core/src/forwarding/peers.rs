@@ -371,7 +371,10 @@ impl Peers {
             if due_at.is_some_and(|at| now >= at.max(peer.hello_at) + CHECK_INTERVAL * 3 / 2)
                 && now < peer.hello_at + peer.hello_timeout()
             {
-                outputs.push(Output::RequestHellos);
+                outputs.push(match &peer.source {
+                    Some(source) => Output::RequestHelloFrom(source.mac),
+                    None => Output::RequestHellos,
+                });
             }
             if next_hop.unanswered_probes >= MAX_PROBES {
                 self.by_address.remove(ip);
@@ -449,6 +452,26 @@ mod tests {
         assert!(next_hop.unanswered_probes > 1);
         next_hop.on_advert(start + silence, Family::V4, &denial);
         next_hop.unconfirmed.is_some()
+    }
+
+    #[test]
+    fn only_the_next_hop_is_asked_about_packets_that_it_has_not_confirmed() {
+        let (ip, mac) = (IpAddr::from([192, 0, 2, 12]), MacAddress::new([2, 0, 0, 0, 0, 2]));
+        let start = Time::at(Duration::from_secs(10));
+        let node = NodeName("n2".to_owned());
+        let source = Some(HelloSource { node, mac, process_start: BootId(1), sequence: 1 });
+        let peer =
+            Peer { source, hello_at: start, hello_interval: HELLO_INTERVAL, ..Peer::default() };
+        let mut peers = Peers::default();
+        peers.by_address.insert(ip, peer);
+        peers.next_hops.insert(ip, NextHop::default());
+        let sent = BTreeMap::from([(ip, MIN_MISSING_PACKETS)]);
+        let counted = TableState { sent, ..TableState::default() };
+        peers.on_counters(start, &TableState::default(), &counted);
+
+        let (now, mut outputs) = (start + DELIVERY_TIME + CHECK_INTERVAL * 3 / 2, Vec::new());
+        peers.check_next_hops(now, HELLO_INTERVAL, &ArpBudget::default(), &mut outputs);
+        assert_eq!(outputs, [Output::RequestHelloFrom(mac)]);
     }
 
     #[test]
