@@ -321,7 +321,7 @@ impl Steering {
         if change >= Change::Started {
             // The new process has to hear this node soon, and may answer probes that had no receiver.
             self.hello_at = self.hello_at.min(now + self.options.interval);
-            self.probes.retry_unknown(now);
+            self.probes.retry_unknown(now, &self.peers);
         }
         if change == Change::LostOrBack {
             self.hold_until = now + HOLD_TIME;
@@ -655,8 +655,9 @@ impl Steering {
         } else {
             SenderState::Idle
         };
+        // A new interval can wait: it follows the number of nodes, so all of them would answer each one that comes or goes.
+        self.hello.interval = self.hello_interval(state);
         let hello = DsrHello {
-            interval: self.hello_interval(state),
             state,
             health: self.plan.health,
             addresses: self.plan.own_addresses,
@@ -674,7 +675,7 @@ impl Steering {
     fn hello_interval(&self, state: SenderState) -> Duration {
         let shortest = if matches!(state, SenderState::Serving | SenderState::Restarting) {
             // All nodes together send at most 1,000 a second.
-            Duration::from_millis(self.peers.count_watched().try_into().unwrap_or(u64::MAX))
+            Duration::from_millis(self.peers.count_serving().try_into().unwrap_or(u64::MAX))
         } else {
             // The loss of a node without connections need not be noticed quickly.
             IDLE_INTERVAL

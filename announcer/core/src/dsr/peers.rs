@@ -47,8 +47,12 @@ impl Peer {
         !self.is_lost && self.hello.offers.contains(&id)
     }
 
-    fn is_watched(&self) -> bool {
-        !self.is_lost && matches!(self.hello.state, SenderState::Serving | SenderState::Restarting)
+    const fn is_serving(&self) -> bool {
+        matches!(self.hello.state, SenderState::Serving | SenderState::Restarting)
+    }
+
+    const fn is_watched(&self) -> bool {
+        !self.is_lost && self.is_serving()
     }
 
     fn interval(&self) -> Duration {
@@ -101,8 +105,14 @@ impl Peers {
         self.0.values().any(|peer| !peer.is_lost && peer.hello.kube_proxy == healthy)
     }
 
-    pub(super) fn count_watched(&self) -> usize {
-        self.0.values().filter(|peer| peer.is_watched()).count()
+    /// Returns the number of nodes, with the lost ones.
+    pub(super) fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Returns how many of them send DSR hellos often. Lost ones count: otherwise all would send more just when frames are lost.
+    pub(super) fn count_serving(&self) -> usize {
+        self.0.values().filter(|peer| peer.is_serving()).count()
     }
 
     pub(super) fn on_hello(

@@ -5,6 +5,7 @@
 use crate::dsr::Route;
 use crate::dsr::message::NodeId;
 use crate::dsr::peers::Peers;
+use crate::model::segment_size::{is_large_segment, members_beyond_small_segment};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
@@ -17,6 +18,8 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL_PER_PATH: Duration = Duration::from_millis(20);
 /// Time after which an unanswered probe is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Added to it for each node beyond a small segment. So the repetitions to late nodes do not grow with their number.
+const RETRY_DELAY_PER_NODE: Duration = Duration::from_millis(10);
 /// Repetitions at that delay; later ones have the interval.
 const MAX_RETRIES: u8 = 10;
 /// Probes in a row that have to be dropped.
@@ -92,8 +95,13 @@ impl Probes {
     }
 
     /// Probes at once where nothing is known, because there is a new receiver.
-    pub(super) fn retry_unknown(&mut self, now: Time) {
+    pub(super) fn retry_unknown(&mut self, now: Time, peers: &Peers) {
+        let is_large = is_large_segment(peers.count());
         for state in self.paths.values_mut().filter(|state| state.is_open.is_none()) {
+            // Where many nodes come back at once, each would repeat the probes to all that came before it.
+            if is_large && state.unanswered > 0 {
+                continue;
+            }
             (state.due_at, state.unanswered) = (now, 0);
         }
     }
@@ -136,6 +144,8 @@ impl Probes {
         vips: &BTreeSet<Vip>,
     ) -> Vec<(u64, Route)> {
         let (interval, mut probes) = (self.interval(), Vec::new());
+        let retry_delay = RETRY_DELAY
+            + RETRY_DELAY_PER_NODE.saturating_mul(members_beyond_small_segment(peers.count()));
         for (path, state) in self.paths.iter_mut().filter(|(_, state)| now >= state.due_at) {
             self.turn = self.turn.wrapping_add(1);
             let (receiver, source, destination) = match *path {
@@ -157,7 +167,7 @@ impl Probes {
             }
             if state.unanswered < MAX_RETRIES {
                 (state.due_at, state.unanswered) =
-                    (now + RETRY_DELAY, state.unanswered.saturating_add(1));
+                    (now + retry_delay, state.unanswered.saturating_add(1));
             }
         }
         probes

@@ -179,3 +179,55 @@ fn status_names_why_a_node_is_less_healthy() {
         }
     }
 }
+
+/// Lets `node` hear a DSR hello of the serving node `number`, which answers no probe.
+fn hear_late_node(node: &mut Steering, now: Time, number: u8) {
+    let hello = DsrHello {
+        boot: BootId(number.into()),
+        sequence: now.since_start().as_millis().try_into().unwrap(),
+        interval: STEP,
+        state: SenderState::Serving,
+        addresses: NodeAddresses { v4: Some([192, 0, 3, number].into()), v6: None },
+        offers: [AddressId(1)].into(),
+        ..node.hello.clone()
+    };
+    let sender = NodeId::new(&name(number.into()));
+    let message = Message { cluster: node.plan.cluster, node: sender, body: Body::Hello(hello) };
+    node.handle_input(now, Input::MessageReceived(message, mac(number.into())));
+}
+
+/// Returns how many DSR hellos and probes a node sends in a second in which `others` nodes come back, one in each millisecond.
+fn frames_while_nodes_come_back(others: u8) -> (usize, usize) {
+    let mut node = start_node(0, TrafficPolicy::Cluster, Healthy);
+    // As a former owner it sends DSR hellos often.
+    let ring = RingState { has_former: true, ..node.ring.clone() };
+    node.handle_input(Time::START, Input::RingChanged(ring));
+    let (mut hellos, mut probes) = (0, 0);
+    for millis in 0..1_000_u64 {
+        let now = Time::at(Duration::from_millis(millis));
+        for number in 1..=others {
+            if millis >= number.into() && (millis - u64::from(number)) % 50 == 0 {
+                hear_late_node(&mut node, now, number);
+            }
+        }
+        for output in node.handle_timeout(now) {
+            match output {
+                Output::Send(Message { body: Body::Hello(_), .. }, _) => hellos += 1,
+                Output::Send(Message { body: Body::Probe(_), .. }, _) => probes += 1,
+                _ => {}
+            }
+        }
+    }
+    (hellos, probes)
+}
+
+#[test]
+fn many_nodes_that_come_back_late_cause_no_more_frames_than_twice_a_few() {
+    let (few_hellos, few_probes) = frames_while_nodes_come_back(11);
+    assert!(few_hellos >= 20 && few_probes > 11, "{few_hellos} hellos, {few_probes} probes");
+    for others in [30, 100, 200] {
+        let (hellos, probes) = frames_while_nodes_come_back(others);
+        assert!(hellos <= few_hellos * 2, "{hellos} hellos for {others}, {few_hellos} for a few");
+        assert!(probes <= few_probes * 2, "{probes} probes for {others}, {few_probes} for a few");
+    }
+}
