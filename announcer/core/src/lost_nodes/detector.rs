@@ -3,6 +3,7 @@
 //! It counts unanswered pings instead of measuring silence, so a pause of this process makes no node look lost. Before a node
 //! counts as lost it also gets a TCP handshake, because a firewall may drop or limit pings.
 
+use crate::model::segment_size::is_large_segment;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -261,6 +262,8 @@ impl Target {
 pub struct Detector {
     targets: Vec<Target>,
     round_at: Time,
+    /// Last time that stopped hellos began a round.
+    early_round_at: Option<Time>,
     /// Set while the last pings have time to be answered.
     check_at: Option<Time>,
     discovery_at: Time,
@@ -335,9 +338,19 @@ impl Detector {
             target.has_stopped_hellos = true;
             target.suspect_until = Some(now + SUSPECT_TIME);
             self.has_changed = true;
-            // All are pinged, because this node may be the one that is cut off.
-            self.round_at = now;
+            self.start_round_early(now);
         }
+    }
+
+    /// Has all nodes pinged at once, because this node may be the one that is cut off. In a large cluster that happens once between
+    /// two ordinary rounds: every node does it for every late one, and the pings would make more nodes late.
+    fn start_round_early(&mut self, now: Time) {
+        let is_too_soon = self.early_round_at.is_some_and(|at| now < at + ROUND_INTERVAL);
+        if is_too_soon && is_large_segment(self.targets.len()) {
+            return;
+        }
+        self.early_round_at = Some(now);
+        self.round_at = now;
     }
 
     fn record_hellos(&mut self, now: Time, node: &NodeName) {
@@ -725,6 +738,25 @@ mod tests {
             }
         }
         assert_eq!(pings_by_second, [2; 40]);
+    }
+
+    #[test]
+    fn hellos_that_stop_one_after_the_other_at_most_double_the_pings_of_a_large_cluster() {
+        let mut simulation = Simulation::new(50);
+        simulation.run(60_000, &[]);
+        let at_rest = simulation.run(2_000, &[]).len();
+        let mut pings = 0;
+        for number in 2..42 {
+            simulation.input(Input::HellosStopped(name(number)));
+            pings += simulation.run(50, &[]).len();
+        }
+        assert!(pings <= at_rest * 2, "{pings} pings, and {at_rest} at rest");
+        assert!(simulation.lost().is_empty());
+
+        simulation.run(500, &[]);
+        simulation.input(Input::HellosStopped(name(50)));
+        simulation.run(170, &[50]);
+        assert_eq!(simulation.lost(), BTreeSet::from([name(50)]));
     }
 
     #[test]
