@@ -11,14 +11,14 @@ use tests::footprint::PodProcess;
 use tests::l2_cluster::BareSegment;
 use tests::stats::percentile;
 
-/// The number of nodes, and of Services.
 const MEMBERS: u8 = 50;
+const SERVICES: u8 = 60;
 const FIRST_ADDRESS: u8 = 100;
 const SETTINGS: [(&str, &str); 1] = [("svc_election", "true")];
 /// Longer than the announcements of a new address are repeated.
 const REPEATS: Duration = Duration::from_secs(12);
 const AT_REST: Duration = Duration::from_secs(20);
-const CUTS: usize = 5;
+const CUTS: usize = 10;
 const GOAL_PERCENT: f64 = 1.5;
 const GOAL_MILLISECONDS: f64 = 300.0;
 
@@ -30,13 +30,13 @@ struct Sample {
 }
 
 pub(crate) async fn measure(report: &mut Report) -> Result<()> {
-    println!("\n{MEMBERS} announcers and as many Services, with svc_election");
+    println!("\n{MEMBERS} announcers and {SERVICES} Services, with svc_election");
     let mut segment = BareSegment::make(usize::from(MEMBERS)).await?;
     segment.start_announcers(&SETTINGS)?;
     // Otherwise the first nodes would take all addresses.
     segment.settled().await?;
     let mut services = Vec::new();
-    for number in FIRST_ADDRESS..FIRST_ADDRESS + MEMBERS {
+    for number in FIRST_ADDRESS..FIRST_ADDRESS + SERVICES {
         let name = format!("web{number}");
         services.push(segment.expose(&name, &[ipv4(number)], segment.nodes()).await?);
     }
