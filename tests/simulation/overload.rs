@@ -11,6 +11,9 @@
 //! 2. in the fifth second after the overload, the segment carries no more frames than at rest with as many owners;
 //! 3. no address leaves a node that has carrier, and in the end each has one owner;
 //! 4. the addresses of a lost owner have a new one within two seconds.
+//!
+//! In some runs the addresses are reached by routes. Nothing tells a late owner of those from a lost one, so they may move, and the
+//! timeouts are longer afterwards (E5). The first half of 3, and 4, are not checked then.
 
 mod node;
 
@@ -116,6 +119,7 @@ struct Run {
     now: Duration,
     nodes: Vec<Node>,
     vips: Vec<Vip>,
+    is_routed: bool,
     /// Frames that arrive in the next step.
     in_flight: Vec<Frame>,
     is_switch_blocking: bool,
@@ -136,7 +140,10 @@ pub fn run(seed: u64, requests: Requests) -> Result<Outcome, Violation> {
     let cpu_at_rest = run.measure_rest();
     run.overload(Overload::of_seed(seed), cpu_at_rest);
     run.check_recovery()?;
-    run.check_failover()?;
+    if !run.is_routed {
+        run.check_no_address_was_lost()?;
+        run.check_failover()?;
+    }
     Ok(run.outcome)
 }
 
@@ -156,7 +163,8 @@ impl Run {
         let addresses = (first_address..).map(|bits| IpAddr::from(Ipv4Addr::from_bits(bits)));
         let vips = addresses.filter_map(|ip| Vip::new(ip).ok());
         let vips = Vec::from_iter(vips.take(owners * groups_per_owner));
-        let (desired, leases) = spread_groups(&vips, owners);
+        let is_routed = seed % 7 == 3 && count != LARGEST;
+        let (desired, leases) = spread_groups(&vips, owners, is_routed);
         let nodes = (0..count).map(|who| Node::new(who, &desired, &leases, requests, &mut rng));
         Self {
             seed,
@@ -164,6 +172,7 @@ impl Run {
             rng,
             now: Duration::ZERO,
             vips,
+            is_routed,
             in_flight: Vec::new(),
             is_switch_blocking: false,
             sent: vec![0; count],
@@ -235,11 +244,12 @@ impl Run {
     }
 
     fn check_recovery(&mut self) -> Result<(), Violation> {
-        self.play(RECOVERY_TIME);
+        self.play(RECOVERY_TIME.saturating_sub(SECOND));
+        // After a reboot, and with routes, other nodes own the addresses.
+        let owners = self.count_owners();
+        self.play(SECOND);
         let (at_rest, afterwards) = (self.outcome.frames_at_rest, self.frames_in_last_second);
         self.outcome.frames_afterwards = afterwards;
-        // After a reboot other nodes own the addresses.
-        let owners = self.count_owners();
         let expected =
             if owners == self.outcome.owners { at_rest } else { self.hellos_at_rest(owners) };
         if afterwards * 100 > expected * (100 + TOLERANCE_PERCENT) {
@@ -250,13 +260,17 @@ impl Run {
             let frames = self.outcome.frames_of_one_node;
             return Err(self.violation(&format!("a node has sent {frames} frames in a second")));
         }
+        self.check_owners()
+    }
+
+    fn check_no_address_was_lost(&self) -> Result<(), Violation> {
         if let Some((who, node)) =
             self.nodes.iter().enumerate().find(|(_, node)| node.lost_vips > 0)
         {
             let sentence = format!("n{who} is alive, and has lost {} addresses", node.lost_vips);
             return Err(self.violation(&sentence));
         }
-        self.check_owners()
+        Ok(())
     }
 
     fn check_failover(&mut self) -> Result<(), Violation> {
@@ -284,7 +298,7 @@ impl Run {
     }
 
     fn count_owners(&self) -> usize {
-        self.nodes.iter().filter(|node| !node.vips.is_empty()).count()
+        self.nodes.iter().filter(|node| node.is_owner()).count()
     }
 
     fn nodes_with(&self, vip: Vip) -> usize {
@@ -350,7 +364,7 @@ impl Run {
 
 /// Returns a group for each address, and Leases that stay valid. The groups prefer the first `owners` nodes in turn, because the
 /// ranks alone would leave a third of the nodes without one.
-fn spread_groups(vips: &[Vip], owners: usize) -> (DesiredState, Arc<RecordedOwners>) {
+fn spread_groups(vips: &[Vip], owners: usize, routed: bool) -> (DesiredState, Arc<RecordedOwners>) {
     let (mut groups, mut leases) = (VipGroups::new(), RecordedOwners::new());
     for (vip, who) in vips.iter().zip((0..owners).cycle()) {
         let group = VipGroup {
@@ -360,7 +374,7 @@ fn spread_groups(vips: &[Vip], owners: usize) -> (DesiredState, Arc<RecordedOwne
             preferred_nodes: Arc::new(BTreeSet::from([name_of(who)])),
             services: BTreeSet::new(),
             role: Role::Services,
-            routed: false,
+            routed,
         };
         let holder = GroupHolder::HelloNode { node: name_of(who), epoch: Epoch::default() };
         let id = GroupId::from(&group.name);

@@ -414,8 +414,8 @@ fn checker_notices_an_owner_for_each_grouping() {
     assert!(violations.any(|violation| violation.sentence.contains("has 2 owners")));
 }
 
-/// Seeds with a few nodes and the kinds of overload that the first ten do not have.
-const OVERLOAD_SEEDS: [u64; 4] = [11, 22, 33, 44];
+/// Seeds with a few nodes and the kinds of overload that the first ten do not have. In the last a former owner still drains routes.
+const OVERLOAD_SEEDS: [u64; 5] = [11, 22, 33, 44, 101];
 
 #[test]
 fn segment_of_up_to_250_owners_recovers_from_an_overload() -> Result<()> {

@@ -173,6 +173,11 @@ impl Node {
         self.election = new_election(self.who, &self.desired, &self.leases, rng);
     }
 
+    /// A node that drains routes still sends hellos like an owner (E31).
+    pub(super) fn is_owner(&self) -> bool {
+        !self.vips.is_empty() || !self.election.ownership().draining.is_empty()
+    }
+
     pub(super) fn send_hello_early(&mut self) {
         self.election.queue_hello();
         self.sleeps_until = Time::START;
@@ -279,9 +284,13 @@ impl Node {
         }
         self.revision = self.election.revision();
         let groups = &self.election.ownership().groups;
-        let vips: BTreeSet<Vip> = groups.values().flat_map(|group| &group.vips).copied().collect();
-        let installed = groups.iter().filter(|(_, group)| !group.vips.is_empty());
-        let complete: BTreeSet<_> = installed.map(|(id, _)| *id).collect();
+        let (mut vips, mut complete) = (BTreeSet::<Vip>::new(), BTreeSet::new());
+        for (id, owned) in groups {
+            let routed = self.desired.groups.get(id).filter(|wanted| wanted.routed);
+            let installed = routed.map_or(&owned.vips, |wanted| &wanted.vips);
+            vips.extend(installed);
+            complete.extend((!installed.is_empty()).then_some(*id));
+        }
         let installed =
             InstalledGroups { present: complete.clone(), complete, ..InstalledGroups::default() };
         self.election.handle_input(now, Input::InstalledGroups(installed));

@@ -117,7 +117,8 @@ impl HelloElection {
     /// Requests hellos because of the `probed` members (E14). One that is only late sends its hello as soon as it can, and each frame
     /// to it costs CPU time that it lacks. So requests are rare unless its kernel does not answer either, or its hellos get lost.
     fn request_hellos_for_probes(&mut self, now: Time, probed: &BTreeSet<SenderId>) {
-        let mut interval = slow_request_interval(self.members.count());
+        let slow_interval = slow_request_interval(self.members.count());
+        let mut interval = slow_interval;
         for id in probed {
             let (Some(probe), Some(member)) = (self.kernel_probes.get(id), self.members.get(*id))
             else {
@@ -125,11 +126,14 @@ impl HelloElection {
             };
             // The kernel of a process that restarts answers for long; its process does not.
             let may_be_lost = member.has_lost_hellos() && !member.is_restarting(now);
-            if !probe.is_unanswered() && !may_be_lost {
+            // An owner of routes has no address to probe. It is probably late again if it just was.
+            let was_just_late = member.late_at.is_some_and(|at| now.since(at) < slow_interval);
+            let may_be_gone = probe.is_unanswered() || (probe.targets.is_empty() && !was_just_late);
+            if !may_be_gone && !may_be_lost {
                 continue;
             }
             // On a large segment the others are asked only for a takeover.
-            if probe.is_unanswered() || !is_large_segment(self.members.count()) {
+            if may_be_gone || !is_large_segment(self.members.count()) {
                 interval = Duration::ZERO;
             }
             if probe.requested_at.is_none_or(|at| now.since(at) >= self.options.interval) {
@@ -409,9 +413,9 @@ impl KernelProbe {
         }
     }
 
-    /// Returns whether a probe of this round has had no answer, or there is no address to ask for.
-    fn is_unanswered(&self) -> bool {
-        self.sent > 1 || self.targets.is_empty()
+    /// Returns whether a probe of this round has had no answer.
+    const fn is_unanswered(&self) -> bool {
+        self.sent > 1
     }
 
     pub(super) fn next_probe_at(&self) -> Option<Time> {

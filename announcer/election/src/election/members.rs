@@ -58,6 +58,8 @@ pub(super) struct Member {
     is_extended: bool,
     /// Arrival of the last hello; unlike `last_hello_at` it is never postponed.
     pub(super) received_at: Time,
+    /// Arrival of the last hello that came after probes were due, although none was lost.
+    pub(super) late_at: Option<Time>,
     /// Arrival of the last hello that ended a silence.
     pub(super) returned_at: Option<Time>,
     pub(super) receives_us: bool,
@@ -124,6 +126,7 @@ impl Member {
             last_hello_at: now,
             is_extended: false,
             received_at: now,
+            late_at: None,
             returned_at: None,
             receives_us: false,
             shutting_down: false,
@@ -420,6 +423,9 @@ impl Members {
         let has_returned = !member.is_recently_heard(now);
         if has_returned {
             member.returned_at = Some(now);
+        }
+        if lost_hellos == 0 && now >= member.suspect_at() {
+            member.late_at = Some(now);
         }
         let loss_changed = member.loss.record_hello(now, hello, was_silent);
         member.sequence = hello.sequence;
