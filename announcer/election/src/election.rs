@@ -434,7 +434,8 @@ impl StateMachine for HelloElection {
         if !self.is_catching_up(now) {
             self.finish_releases(now);
             self.yield_duplicates(now);
-            self.probe_suspects(now, &mut outputs);
+            let mut kernel_probes = Vec::new();
+            self.probe_suspects(now, &mut kernel_probes);
             if !self.take_back_groups(now) {
                 self.evaluate_groups(now);
             }
@@ -445,6 +446,8 @@ impl StateMachine for HelloElection {
             self.call_unheard_members(now);
             self.probe_witness(now, &mut outputs);
             self.send_due_hellos(now, &mut outputs);
+            // The request for hellos has to arrive first: it tells the owner what the probe is for (E59).
+            outputs.append(&mut kernel_probes);
         }
         self.update_ownership(now);
         outputs.extend(self.events.drain(..).map(Output::Report));

@@ -28,8 +28,6 @@ use types::state_machine::Time;
 const REGROUPING_TIME: Duration = Duration::from_secs(15);
 /// A node that waits for addresses asks their holder again within this time, also if its ARP budget is used up.
 const UNICAST_PROBE_WINDOW: Duration = Duration::from_millis(1_200);
-/// Probes by unicast within this time count as one. In a round of E14, the request for hellos may follow only the second probe.
-const UNICAST_PROBE_ROUND: Duration = Duration::from_millis(30);
 
 /// What this node remembers of addresses that have recently changed their group.
 #[derive(Debug, Clone, Default)]
@@ -40,7 +38,7 @@ pub(super) struct Regrouping {
     takeable: BTreeMap<GroupId, GroupAge>,
     /// Groups whose owner has asked for a leaving address.
     requested: BTreeSet<GroupId>,
-    /// When the owner of a new group has begun its last round of probes by unicast, for any of its addresses: with many, each is probed seldom.
+    /// When the owner of a new group has last probed by unicast, for any of its addresses: with many, each is probed seldom.
     unicast_probe_at: BTreeMap<SenderId, Time>,
     /// Addresses that have left the group of another node.
     elsewhere: BTreeMap<Vip, Elsewhere>,
@@ -246,14 +244,11 @@ impl HelloElection {
             return;
         }
         // A node that has missed a hello of ours probes by unicast, too, although it may not have seen the edit.
-        // It requests hellos at the same time (E14), unless ours is only late. But behind switches that answer ARP, only unicast arrives.
+        // It requests hellos before its second probe (E14), unless ours is only late.
+        // But behind switches that answer ARP, only unicast arrives.
         if is_unicast {
-            let pause = self.regrouping.unicast_probe_at.get(&owner.id).map(|at| now.since(*at));
-            if pause.is_some_and(|pause| pause < UNICAST_PROBE_ROUND) {
-                return;
-            }
-            self.regrouping.unicast_probe_at.insert(owner.id, now);
-            let is_repeated = pause.is_some_and(|pause| pause < UNICAST_PROBE_WINDOW);
+            let earlier = self.regrouping.unicast_probe_at.insert(owner.id, now);
+            let is_repeated = earlier.is_some_and(|at| now.since(at) < UNICAST_PROBE_WINDOW);
             if !is_repeated || owner.has_just_requested_hellos(now) || self.is_hello_late(now) {
                 return;
             }
