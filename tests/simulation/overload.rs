@@ -205,13 +205,10 @@ impl Run {
 
     /// Plays the overload, which ends with the third second from now.
     fn overload(&mut self, overload: Overload, cpu_at_rest: usize) {
-        // After a reboot any node may be an owner, and each owner adds to the need at rest.
-        let limit = 2 * match overload {
-            Overload::SwitchReboots | Overload::RackReboots => {
-                self.hellos_at_rest(self.nodes.len())
-            }
-            _ => cpu_at_rest,
-        };
+        // Where addresses move, any node may become an owner, and each owner adds to the need at rest.
+        let is_reboot = matches!(overload, Overload::SwitchReboots | Overload::RackReboots);
+        let may_move = is_reboot || self.is_routed;
+        let limit = 2 * if may_move { self.hellos_at_rest(self.nodes.len()) } else { cpu_at_rest };
         self.nodes.iter_mut().for_each(|node| node.cpu.set_limit(limit));
         // An owner rightly loses its addresses when its fence closes, or when it is isolated. All of these end before that.
         let longest = match overload {

@@ -414,7 +414,7 @@ fn checker_notices_an_owner_for_each_grouping() {
     assert!(violations.any(|violation| violation.sentence.contains("has 2 owners")));
 }
 
-/// Seeds with a few nodes and the kinds of overload that the first ten do not have. In the last a former owner still drains routes.
+/// Seeds with a few nodes and the kinds of overload that the first ten do not have. The last has routed groups.
 const OVERLOAD_SEEDS: [u64; 5] = [11, 22, 33, 44, 101];
 
 #[test]

@@ -119,6 +119,8 @@ impl HelloElection {
     fn request_hellos_for_probes(&mut self, now: Time, probed: &BTreeSet<SenderId>) {
         let slow_interval = slow_request_interval(self.members.count());
         let mut interval = slow_interval;
+        let has_many_members = self.members.count() > PROBING_RANKS as usize;
+        let is_small = !is_large_segment(self.members.count());
         for id in probed {
             let (Some(probe), Some(member)) = (self.kernel_probes.get(id), self.members.get(*id))
             else {
@@ -126,18 +128,23 @@ impl HelloElection {
             };
             // The kernel of a process that restarts answers for long; its process does not.
             let may_be_lost = member.has_lost_hellos() && !member.is_restarting(now);
-            // An owner of routes has no address to probe. It is probably late again if it just was.
+            // An owner of routes has no address to probe. It is probably late again if it just was, and the requests of
+            // many members would keep it so.
+            let has_no_address = probe.targets.is_empty();
             let was_just_late = member.late_at.is_some_and(|at| now.since(at) < slow_interval);
-            let may_be_gone = probe.is_unanswered() || (probe.targets.is_empty() && !was_just_late);
-            if !may_be_gone && !may_be_lost {
-                continue;
-            }
+            let may_be_gone =
+                probe.is_unanswered() || (has_no_address && !(was_just_late && has_many_members));
             // On a large segment the others are asked only for a takeover.
-            if may_be_gone || !is_large_segment(self.members.count()) {
+            if may_be_gone || (may_be_lost && is_small) {
                 interval = Duration::ZERO;
             }
-            if probe.requested_at.is_none_or(|at| now.since(at) >= self.options.interval) {
+            let is_due = probe.requested_at.is_none_or(|at| now.since(at) >= self.options.interval);
+            if is_due && (may_be_gone || may_be_lost) {
                 self.request_hello_from_suspect(now, *id);
+            }
+            // A small segment may be so quiet without requests that the owner's timeout would be extended (E6).
+            if has_no_address && is_small {
+                self.ask_witnesses(now);
             }
         }
         self.hello_queue.request_hellos(now, interval.max(self.request_interval()));
@@ -333,7 +340,7 @@ impl KernelProbe {
             sent: 0,
             is_past_cutoff: false,
             last_hello_at: member.last_hello_at,
-            // A process that runs answers the hello request first, and then no ARP is needed.
+            // No ARP is needed if a hello comes first, by itself or as the answer to a request.
             next_probe_at: now.max(member.suspect_at() + spacing),
             spacing,
             unanswered_since: member.suspect_at(),

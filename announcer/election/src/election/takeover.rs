@@ -325,8 +325,8 @@ impl HelloElection {
         if self.desired.is_single_node || self.connectivity.has_witness_since(since) {
             return Decision::TakeOver(takeover);
         }
-        // An owner that was heard a moment ago may still answer the hello request, which was sent when its silence
-        // became suspicious.
+        // An owner that was heard a moment ago may still answer the hello request, which was sent soon after its
+        // silence became suspicious.
         let had_time_to_answer = !matches!(takeover.reason, TakeoverReason::OwnerSilent(_))
             || now >= since + RECHECK_INTERVAL * 2;
         let takeover = Takeover { is_provisional: true, ..takeover };

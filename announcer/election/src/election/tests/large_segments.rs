@@ -38,19 +38,27 @@ fn is_reported_as_heard(network: &SimulatedNetwork, owner: usize) -> bool {
 
 #[test]
 fn owner_that_is_late_again_and_again_causes_no_hellos() {
-    let mut network = settled(LARGE);
-    let owner = network.owner();
-    delay_owner(&mut network, MS * 140);
-    take_hello_count(&mut network);
-    network.run(SECOND * 3);
-    let at_rest = take_hello_count(&mut network);
+    for is_routed in [false, true] {
+        let mut network = SimulatedNetwork::with_nodes(LARGE);
+        if is_routed {
+            (0..network.nodes.len()).for_each(|number| network.set_routed(number));
+        }
+        network.run(SECOND * 2);
+        let owner = network.owner();
+        // The first delay is a reason to request hellos.
+        delay_owner(&mut network, MS * 90);
+        delay_owner(&mut network, MS * 90);
+        take_hello_count(&mut network);
+        network.run(SECOND * 3);
+        let at_rest = take_hello_count(&mut network);
 
-    for _ in 0..20 {
-        delay_owner(&mut network, MS * 140);
+        for _ in 0..30 {
+            delay_owner(&mut network, MS * 90);
+        }
+        let hellos = take_hello_count(&mut network);
+        assert!(hellos <= at_rest, "{hellos} hellos, and {at_rest} at rest; routed: {is_routed}");
+        assert_eq!(network.owner(), owner);
     }
-    let hellos = take_hello_count(&mut network);
-    assert!(hellos <= at_rest, "{hellos} hellos, and {at_rest} at rest");
-    assert_eq!(network.owner(), owner);
 }
 
 #[test]
@@ -64,6 +72,20 @@ fn lost_owner_is_replaced_in_time_although_it_was_late_before() {
         network.run(MS * 145);
         assert_ne!(network.owner(), owner, "{count} nodes");
     }
+}
+
+#[test]
+fn owner_of_routes_that_was_just_late_is_asked_before_it_is_replaced() {
+    let mut network = SimulatedNetwork::with_nodes(2);
+    (0..2).for_each(|number| network.set_routed(number));
+    network.run(SECOND * 2);
+    let owner = network.owner();
+    delay_owner(&mut network, MS * 90);
+    let standby = &mut network.nodes[1 - owner].election;
+    // The owner has just sent its late hello, and sends no other.
+    let outputs = standby.handle_timeout(network.now + MS * 80);
+    let is_request = |output: &Output| matches!(output, Output::SendHello { hello, to: Some(_) } if hello.kind == HelloKind::Solicit);
+    assert!(outputs.iter().any(is_request), "{outputs:?}");
 }
 
 #[test]
@@ -95,9 +117,9 @@ fn member_that_keeps_falling_silent_counts_as_heard_for_longer_on_a_large_segmen
     for (count, stays_heard) in [(SMALL, false), (LARGE, true)] {
         let mut network = settled(count);
         let owner = network.owner();
-        network.nodes[owner].starved_until = network.now + MS * 200;
-        network.run(MS * 190);
-        assert!(!is_reported_as_heard(&network, owner), "the first silence counts at once");
+        network.nodes[owner].starved_until = network.now + MS * 400;
+        network.run(MS * 390);
+        assert!(!is_reported_as_heard(&network, owner), "the first silence does not wait for 2 s");
         network.run(MS * 200);
         assert!(is_reported_as_heard(&network, owner));
 
