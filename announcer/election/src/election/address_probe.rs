@@ -153,6 +153,8 @@ struct AddressProbe {
     round: Round,
     /// Hosts that did not answer when they were asked themselves.
     refuted: BTreeSet<MacAddress>,
+    /// One of them has got a second chance because it probed for the address.
+    has_given_second_chance: bool,
     /// Unknown host that the address is left to for now.
     left_to: Option<MacAddress>,
     /// Member that the address was last left to.
@@ -296,6 +298,24 @@ impl AddressProbes {
             Round::Ping(_) => false,
         });
         probe.is_some_and(|probe| probe.answered.replace(responder) != Some(responder))
+    }
+
+    /// Handles a probe that the host at `mac` has sent to all. It may install `ip` at any moment, so its answers count
+    /// although it does not have the address now (E24).
+    pub(super) fn on_probe(&mut self, ip: IpAddr, mac: MacAddress) {
+        let Some(probe) = Vip::new(ip).ok().and_then(|vip| self.probes.get_mut(&vip)) else {
+            return;
+        };
+        // Only once: if switches answer in the name of both, two hosts would keep each other probing for ever.
+        if probe.has_given_second_chance {
+            return;
+        }
+        if probe.round == Round::Host(mac) && probe.answered.is_none() {
+            probe.has_given_second_chance = true;
+            probe.begin(Round::All, probe.next_probe_at);
+        } else if probe.refuted.remove(&mac) {
+            probe.has_given_second_chance = true;
+        }
     }
 
     /// Treats these hardware addresses as those of a member. Addresses left to them as unknown hosts are probed again
@@ -453,6 +473,7 @@ impl AddressProbe {
             answered: None,
             round: Round::All,
             refuted: BTreeSet::new(),
+            has_given_second_chance: false,
             left_to: None,
             left_to_member: None,
             needs_second_silence: false,
@@ -612,8 +633,13 @@ impl AddressProbe {
             self.refuted.clear();
         }
         if let Responder::Rival(mac) = responder {
+            let mut delay = RETRY_DELAY_PER_CONFLICT;
+            // An announcement of the rival looks like an answer to nobody. The further probes that it costs count as part of the delay.
+            if matches!(self.round, Round::Nobody(_)) && conflicts.last_turn == now {
+                delay = delay.saturating_sub(PING_SPACING * self.sent.saturating_sub(1).into());
+            }
             // Evenly spaced, because the first address that is found free has all others of that rival probed.
-            conflicts.last_turn = conflicts.last_turn + RETRY_DELAY_PER_CONFLICT;
+            conflicts.last_turn = conflicts.last_turn + delay;
             self.left_to_member = Some(mac);
             return self.begin(Round::All, conflicts.last_turn);
         }
@@ -784,6 +810,24 @@ mod tests {
             };
             assert_eq!(free_at.since_start(), ADDRESS_PROBE_SPACING * 7);
         }
+    }
+
+    #[test]
+    fn host_that_keeps_probing_does_not_keep_the_address_from_being_free() {
+        let vip: Vip = "192.0.2.7".parse().unwrap();
+        let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
+        let (nodes, budget) = (BTreeSet::new(), ArpBudget::default());
+        probes.start(vip, GroupId(1), Role::Services, Time::START);
+        while let Some(now) = probes.next_probe_at() {
+            assert!(now.since_start() <= ADDRESS_PROBE_SPACING * 11, "it is still probed");
+            probes.poll(now, context(&nodes, &budget), &mut outputs);
+            // A switch answers in the name of that host.
+            if matches!(outputs.pop(), Some(Output::SendProbe { to: None, .. })) {
+                probes.on_answer(vip.ip(), Responder::Member(MAC));
+            }
+            probes.on_probe(vip.ip(), MAC);
+        }
+        assert!(probes.free.contains_key(&vip));
     }
 
     #[test]

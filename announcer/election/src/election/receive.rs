@@ -326,6 +326,7 @@ impl HelloElection {
                 self.release(now, statement.group, ReleaseReason::HandedOver(hello.sender.clone()))
             }
             None => {
+                self.keep_joined_vips(statement);
                 self.release(now, statement.group, ReleaseReason::HigherEpoch(hello.sender.clone()))
             }
         }

@@ -14,7 +14,7 @@
 use crate::election::group_index::GroupsByVip;
 use crate::election::timers::Timer;
 use crate::election::{GroupState, HelloElection, ReleaseReason};
-use crate::model::hello::{GroupId, GroupName, SenderId};
+use crate::model::hello::{GroupId, GroupName, ReportedState, SenderId, Statement};
 use crate::model::vip_groups::{TakeoverReason, VipGroup, VipGroups};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -40,6 +40,8 @@ pub(super) struct Regrouping {
     requested: BTreeSet<GroupId>,
     /// When the owner of a new group has last probed by unicast, for any of its addresses: with many, each is probed seldom.
     unicast_probe_at: BTreeMap<SenderId, Time>,
+    /// The old group of each address that has stayed on this node in a new one.
+    came_from: BTreeMap<Vip, GroupId>,
     /// Addresses that have left the group of another node.
     elsewhere: BTreeMap<Vip, Elsewhere>,
     /// Addresses that this node has given away without an offer.
@@ -124,6 +126,8 @@ impl HelloElection {
         let is_wanted = |vip: &Vip| index.groups_of(*vip).next().is_some();
         regrouping.elsewhere.retain(|vip, known| now < known.until && is_wanted(vip));
         regrouping.given.retain(is_wanted);
+        let old_claims = &regrouping.old_groups;
+        regrouping.came_from.retain(|vip, from| is_wanted(vip) && old_claims.contains_key(from));
         self.ownership.without_successor.retain(is_wanted);
 
         let elsewhere = self.regrouping.elsewhere.keys();
@@ -172,6 +176,7 @@ impl HelloElection {
         may_miss_offer: bool,
     ) {
         let until = now + REGROUPING_TIME;
+        self.regrouping.came_from.remove(&vip);
         let Some(held) = self.held_mut(from) else {
             if let Some((owner, _)) = self.members.claimant(from, now) {
                 // After two edits in a row, the address may still be where it was before the first.
@@ -179,6 +184,8 @@ impl HelloElection {
                     Some(known) => (known.node, known.group_id),
                     None => (owner.sender.node.clone(), from),
                 };
+                // Or the first edit has moved it already.
+                let may_miss_offer = may_miss_offer || node != owner.sender.node;
                 self.regrouping
                     .elsewhere
                     .insert(vip, Elsewhere { node, group_id, until, may_miss_offer });
@@ -238,6 +245,9 @@ impl HelloElection {
     /// Handles a probe for `ip`. The owner of its group may be ready to install the address.
     pub(super) fn on_probe(&mut self, now: Time, ip: IpAddr, mac: MacAddress, is_unicast: bool) {
         self.on_other_frame(now, mac);
+        if !is_unicast {
+            self.address_probes.on_probe(ip, mac);
+        }
         let Some((vip, group_id)) = self.new_group_of(ip) else { return };
         let Some((owner, _)) = self.members.live_claimant(group_id, now) else { return };
         if !owner.macs.contains(&mac) {
@@ -294,13 +304,14 @@ impl HelloElection {
         let requested = std::mem::take(&mut self.regrouping.requested);
         let mut old_groups = std::mem::take(&mut self.regrouping.old_groups);
         let mut gets_owner = BTreeMap::new();
-        for old in old_groups.values_mut() {
+        for (old_id, old) in &mut old_groups {
             let is_over = now >= old.until || self.desired.shutting_down;
             let is_first_look = !std::mem::replace(&mut old.is_given, true);
             for vip in std::mem::take(&mut old.leaving) {
                 let new_group = self.index.groups_of(vip).next();
                 if let Some(group_id) = new_group.filter(|id| self.index.owned.contains(id)) {
                     self.keep_in_group(now, vip, group_id);
+                    self.regrouping.came_from.insert(vip, *old_id);
                     continue;
                 }
                 let waits = new_group.is_some_and(|id| {
@@ -385,6 +396,29 @@ impl HelloElection {
         held.repeats_offers_until = now + REGROUPING_TIME;
         self.flags.vips_changed = true;
         self.flags.may_hand_over = true;
+    }
+
+    /// Puts the addresses that have just joined a group back into their old groups if a member's `claim` is an early takeover.
+    /// That member has not seen them join, or it would have left the group alone. Has to be called while the group is still held.
+    pub(super) fn keep_joined_vips(&mut self, claim: &Statement) {
+        let Some(held) = self.held(claim.group) else { return };
+        let Some(group) = self.desired.groups.get(&claim.group) else { return };
+        // An early takeover skips an epoch. So does one after another that this node has missed, but as long as the member is
+        // still installing the addresses, its announcements will end the duplicate.
+        if claim.epoch <= held.epoch.next() || claim.state != ReportedState::Acquiring {
+            return;
+        }
+        // The member has an address of the group. If this node has them all, that one is on both nodes.
+        if group.l2_vips().is_subset(&held.free_vips) {
+            return;
+        }
+        for vip in held.free_vips.clone() {
+            let Some(old_id) = self.regrouping.came_from.remove(&vip) else { continue };
+            if let Some(old) = self.regrouping.old_groups.get_mut(&old_id) {
+                old.leaving.insert(vip);
+                self.flags.vips_changed = true;
+            }
+        }
     }
 
     fn take_new_groups(&mut self, now: Time) {
