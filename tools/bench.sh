@@ -38,6 +38,7 @@ cloud           programs,kubernetes                   from a takeover to the req
 balancer        programs,servers                      the load balancer, beside HAProxy
 peers           programs                              faults of raft peers
 members         programs,kubernetes                   50 announcers on one segment: processor time, hellos and failover
+many-owners     programs,kubernetes                   one announcer that hears 249 other owners: processor time
 switches        programs,servers,vm                   blocked ports, ARP inspection and a bond, beside keepalived
 applications    programs,kubernetes,applications      real clients in drains, updates, reboots and a pulled cable, beside keepalived
 services        cluster                               Services one by one, and 1,000 at once

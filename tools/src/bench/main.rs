@@ -19,6 +19,7 @@ mod idle_footprint;
 mod large_cluster;
 mod lost_node;
 mod many_addresses;
+mod many_owners;
 mod many_services;
 mod members;
 mod named_pools;
@@ -78,6 +79,7 @@ async fn measure(part: &str, report: &mut Report) -> Result<()> {
         "balancer" => balancer::measure(report).await,
         "peers" => peers::measure(report).await,
         "members" => members::measure(report).await,
+        "many-owners" => many_owners::measure(report).await,
         "switches" => switches::measure(report).await,
         switches::GUEST_PART => switches::measure_in_guest().await,
         "cloud" => cloud::measure(report).await,
