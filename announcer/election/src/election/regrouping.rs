@@ -54,7 +54,8 @@ struct Elsewhere {
     node: NodeName,
     group_id: GroupId,
     until: Time,
-    /// It has joined a group that the node may be offering because of an earlier edit.
+    /// An offer of the node may not include it: it has joined a group that the node may be offering because of an earlier edit,
+    /// or that edit has moved it to another node.
     may_miss_offer: bool,
 }
 
