@@ -377,18 +377,18 @@ impl HelloElection {
     /// have seen the edit. It then serves them only if it can take the old group.
     fn may_hide_lost_vips(&self, now: Time, group_id: GroupId) -> bool {
         let Some(old) = self.regrouping.old_groups.get(&group_id) else { return false };
-        let has_silent_claim = |id: GroupId| {
-            self.members.all().any(|member| member.is_silent(now) && member.claim_for(id).is_some())
-        };
+        let claimants =
+            |id: GroupId| self.members.all().filter(move |member| member.claim_for(id).is_some());
+        // The claim of the replaced node lasts while it is silent, or until it has handed the group over.
         let is_replaced = |id: &GroupId| {
             !self.index.owned.contains(id)
-                && has_silent_claim(*id)
+                && claimants(*id).count() > 1
                 && self.members.live_claimant(*id, now).is_some()
         };
         // From a silent owner the old group would be taken without probes (E25).
         old.leaving.is_empty()
             && old.new_groups.iter().any(is_replaced)
-            && !has_silent_claim(group_id)
+            && !claimants(group_id).any(|member| member.is_silent(now))
     }
 
     fn keep_in_group(&mut self, now: Time, vip: Vip, group_id: GroupId) {
