@@ -5,6 +5,7 @@
 //!   B                         "takes", addresses, "owns"                              announces again
 //! ```
 
+use crate::election::failure_detector::MAX_TIMEOUT;
 use crate::election::members::Member;
 use crate::election::ranking::{RankKey, Ranking};
 use crate::election::timers::Timer;
@@ -128,6 +129,10 @@ impl HelloElection {
             Some(to) => self.offer_handover(now, group_id, to, already_asked, on_refusal),
             // The candidates may not have seen the edit that has made the group (E59).
             None if repeats_offers && !already_asked.is_empty() => {
+                // If it is the only candidate, a few lost hellos would have the group released.
+                if let Some(to) = self.briefly_silent_successor(now, group_id) {
+                    return self.offer_handover(now, group_id, to, BTreeSet::new(), on_refusal);
+                }
                 if let Some(held) = self.held_mut(group_id) {
                     held.handover = None;
                 }
@@ -136,6 +141,13 @@ impl HelloElection {
             }
             None => self.on_no_successor(now, group_id, on_refusal),
         }
+    }
+
+    /// Returns the member that the group is offered to, if that has fallen silent only a moment ago.
+    fn briefly_silent_successor(&self, now: Time, group_id: GroupId) -> Option<Sender> {
+        let to = &self.held(group_id)?.handover.as_ref()?.to;
+        let member = self.members.get(to.id())?;
+        (member.is_silent(now) && now < member.received_at + MAX_TIMEOUT).then(|| to.clone())
     }
 
     /// Returns the member that would serve the group better than this node with the key `ours`, among those that `is_new`

@@ -459,7 +459,7 @@ impl HelloElection {
             return;
         }
         if gratuitous {
-            self.on_regrouped_vip_announced(vip, mac);
+            self.on_regrouped_vip_announced(now, vip, mac);
         }
         // Other frames prove nothing: a former owner that keeps connections may send ARP requests from the address.
         if matches!(responder, Responder::Rival(_))

@@ -12,6 +12,7 @@
 //! may not be wanted any more. A node that has not seen the edit would otherwise take it over.
 
 use crate::election::group_index::GroupsByVip;
+use crate::election::takeover::RELEASE_GRACE;
 use crate::election::timers::Timer;
 use crate::election::{GroupState, HelloElection, ReleaseReason};
 use crate::model::hello::{GroupId, GroupName, ReportedState, SenderId, Statement};
@@ -36,17 +37,26 @@ pub(super) struct Regrouping {
     old_groups: BTreeMap<GroupId, OldGroup>,
     /// Groups of leaving addresses in which no other node serves an address.
     takeable: BTreeMap<GroupId, GroupAge>,
-    /// Groups whose owner has asked for a leaving address.
-    requested: BTreeSet<GroupId>,
+    /// The last edit that this node has seen.
+    last_edit: EditNumber,
+    /// The edit with which each address has left an owned group.
+    left_with: BTreeMap<Vip, EditNumber>,
+    /// Groups whose owner has asked for a leaving address, and the last edit that it has thereby seen.
+    requested: BTreeMap<GroupId, EditNumber>,
     /// When the owner of a new group has last probed by unicast, for any of its addresses: with many, each is probed seldom.
     unicast_probe_at: BTreeMap<SenderId, Time>,
     /// The old group of each address that has stayed on this node in a new one.
     came_from: BTreeMap<Vip, GroupId>,
     /// Addresses that have left the group of another node.
     elsewhere: BTreeMap<Vip, Elsewhere>,
+    /// Addresses that a node has announced without claiming their group, and until when this node may still see the edit for that.
+    regrouped_by_others: BTreeMap<Vip, (NodeName, Time)>,
     /// Addresses that this node has given away without an offer.
     pub(super) given: BTreeSet<Vip>,
 }
+
+/// Counts the edits in the order in which this node sees them.
+type EditNumber = u64;
 
 /// Where an address still is if its node has not seen the edit.
 #[derive(Debug, Clone)]
@@ -99,6 +109,10 @@ impl Regrouping {
         }
     }
 
+    fn edit_of(&self, vip: Vip) -> EditNumber {
+        self.left_with.get(&vip).copied().unwrap_or_default()
+    }
+
     /// Returns whether `vip` may still be in its old group, and so does not come from `previous_owner` with the new one.
     pub(super) fn may_be_elsewhere(&self, now: Time, vip: Vip, previous_owner: &NodeName) -> bool {
         let known = self.elsewhere.get(&vip);
@@ -126,7 +140,10 @@ impl HelloElection {
         let Self { regrouping, index, .. } = self;
         let is_wanted = |vip: &Vip| index.groups_of(*vip).next().is_some();
         regrouping.elsewhere.retain(|vip, known| now < known.until && is_wanted(vip));
+        regrouping.regrouped_by_others.retain(|vip, (_, until)| now < *until && is_wanted(vip));
         regrouping.given.retain(is_wanted);
+        regrouping.last_edit = regrouping.last_edit.saturating_add(1);
+        regrouping.left_with.retain(|vip, _| is_wanted(vip));
         let old_claims = &regrouping.old_groups;
         regrouping.came_from.retain(|vip, from| is_wanted(vip) && old_claims.contains_key(from));
         self.ownership.without_successor.retain(is_wanted);
@@ -147,12 +164,14 @@ impl HelloElection {
                 new_groups.insert(to);
             }
         }
-        // A group that was still being released when it ceased to be wanted has kept its epoch. The others
-        // have forgotten that, and it would outrank their early takeover.
         for group_id in new_groups.iter().filter(|id| !old_groups.contains_key(id)) {
+            // A group that was still being released when it ceased to be wanted has kept its epoch. The others
+            // have forgotten that, and it would outrank their early takeover.
             if self.groups.get(group_id).is_some_and(GroupState::is_idle) {
                 self.groups.remove(group_id);
             }
+            // An offer to another member was not recorded while the group was not wanted, so it counts as lost (E19).
+            self.group_mut(*group_id).reserved_until = now + RELEASE_GRACE;
         }
         self.note_takeable_groups(&new_groups, old_groups, old_index);
         // Of a group that is only claimed, nothing is known to be free when it is wanted again.
@@ -179,7 +198,14 @@ impl HelloElection {
         let until = now + REGROUPING_TIME;
         self.regrouping.came_from.remove(&vip);
         let Some(held) = self.held_mut(from) else {
-            if let Some((owner, _)) = self.members.claimant(from, now) {
+            // The address may have moved before this node sees the edit.
+            if let Some((announcer, _)) = self.regrouping.regrouped_by_others.get(&vip)
+                && let Some((owner, _)) = self.members.claimant(to, now)
+                && owner.sender.node == *announcer
+            {
+                self.regrouping.regrouped_by_others.remove(&vip);
+                self.regrouping.elsewhere.remove(&vip);
+            } else if let Some((owner, _)) = self.members.claimant(from, now) {
                 // After two edits in a row, the address may still be where it was before the first.
                 let (node, group_id) = match self.regrouping.elsewhere.remove(&vip) {
                     Some(known) => (known.node, known.group_id),
@@ -207,6 +233,7 @@ impl HelloElection {
         if is_installed {
             old.is_given = false;
             old.leaving.insert(vip);
+            self.regrouping.left_with.insert(vip, self.regrouping.last_edit);
             self.regrouping.elsewhere.remove(&vip);
         }
     }
@@ -268,15 +295,36 @@ impl HelloElection {
     }
 
     /// Handles an announcement of `vip` by the host at `mac`, which has installed it.
-    pub(super) fn on_regrouped_vip_announced(&mut self, vip: Vip, mac: MacAddress) {
-        if let Some(Elsewhere { node, .. }) = self.regrouping.elsewhere.get(&vip) {
-            let mut members = self.members.all();
-            if members.any(|member| member.macs.contains(&mac) && member.sender.node != *node) {
-                self.regrouping.elsewhere.remove(&vip);
-            }
-        }
+    pub(super) fn on_regrouped_vip_announced(&mut self, now: Time, vip: Vip, mac: MacAddress) {
+        self.note_announcer(now, vip, mac);
         if let Some((vip, group_id)) = self.new_group_of(vip.ip()) {
             self.request_if_leaving(vip, group_id);
+        }
+    }
+
+    /// Records that the host at `mac` has `vip`, if that is a member which may have put it into another group.
+    fn note_announcer(&mut self, now: Time, vip: Vip, mac: MacAddress) {
+        if self.index.groups_of(vip).next().is_none() {
+            return;
+        }
+        // A node may run several processes.
+        let mut processes =
+            self.members.all().filter(|member| member.macs.contains(&mac)).peekable();
+        let Some(node) = processes.peek().map(|member| member.sender.node.clone()) else { return };
+        let groups_alike = processes.any(|member| self.claims_group_of(member, vip));
+        let Regrouping { elsewhere, regrouped_by_others, .. } = &mut self.regrouping;
+        regrouped_by_others.remove(&vip);
+        match elsewhere.get_mut(&vip) {
+            Some(known) if known.node == node => {}
+            Some(_) if groups_alike => {
+                elsewhere.remove(&vip);
+            }
+            // After two edits in a row, the member may have the address by the first one.
+            Some(known) => known.node = node,
+            None if groups_alike => {}
+            None => {
+                regrouped_by_others.insert(vip, (node, now + REGROUPING_TIME));
+            }
         }
     }
 
@@ -291,7 +339,9 @@ impl HelloElection {
 
     fn request_if_leaving(&mut self, vip: Vip, group_id: GroupId) {
         if self.regrouping.old_groups.values().any(|old| old.leaving.contains(&vip)) {
-            self.regrouping.requested.insert(group_id);
+            let edit = self.regrouping.edit_of(vip);
+            let seen = self.regrouping.requested.entry(group_id).or_default();
+            *seen = edit.max(*seen);
             self.flags.needs_evaluation = true;
         }
     }
@@ -318,7 +368,11 @@ impl HelloElection {
                 let waits = new_group.is_some_and(|id| {
                     let gets_owner =
                         gets_owner.entry(id).or_insert_with(|| self.will_get_owner(now, id));
-                    *gets_owner && !is_over && !requested.contains(&id)
+                    // The owner may not have seen a later edit, and would not install its addresses.
+                    let is_requested = requested
+                        .get(&id)
+                        .is_some_and(|seen| *seen >= self.regrouping.edit_of(vip));
+                    *gets_owner && !is_over && !is_requested
                 });
                 if waits {
                     old.leaving.insert(vip);
@@ -335,6 +389,7 @@ impl HelloElection {
         self.end_old_claims(now);
         if self.regrouping.old_groups.is_empty() {
             self.regrouping.unicast_probe_at.clear();
+            self.regrouping.left_with.clear();
         }
     }
 
@@ -435,7 +490,7 @@ impl HelloElection {
             {
                 continue;
             }
-            if self.may_be_in_use_as_before(now, group_id) {
+            if self.may_have_other_vips(now, group_id) {
                 self.regrouping.takeable.insert(group_id, age);
                 continue;
             }
@@ -449,15 +504,27 @@ impl HelloElection {
         }
     }
 
-    /// Returns whether the owner of the group may not have seen an earlier edit, which took an address out of it. It would
-    /// remove that address with the group. A probe for a leaving address shows that it has seen both edits.
-    fn may_be_in_use_as_before(&self, now: Time, group_id: GroupId) -> bool {
+    /// Returns whether the owner of the group may have an address in it that an earlier edit has taken out, or that a later one
+    /// has added. It would remove that address with the group.
+    fn may_have_other_vips(&self, now: Time, group_id: GroupId) -> bool {
         let Some((owner, _)) = self.members.live_claimant(group_id, now) else { return false };
         let is_there = |known: &Elsewhere| {
             known.group_id == group_id && known.node == owner.sender.node && now < known.until
         };
-        !self.regrouping.requested.contains(&group_id)
-            && self.regrouping.elsewhere.values().any(is_there)
+        // A probe for a leaving address shows that the owner has seen both edits. The earlier address may still wait there for
+        // another node.
+        let has_seen_edits = self.regrouping.requested.contains_key(&group_id);
+        let has_arrived = |vip: Vip| {
+            let mut held = self.index.groups_of(vip).filter_map(|id| self.held(id));
+            self.claims_group_of(owner, vip) || held.any(|held| held.free_vips.contains(&vip))
+        };
+        let mut elsewhere = self.regrouping.elsewhere.iter();
+        if elsewhere.any(|(vip, known)| is_there(known) && !(has_seen_edits && has_arrived(*vip))) {
+            return true;
+        }
+        self.regrouping.regrouped_by_others.iter().any(|(vip, (node, until))| {
+            *node == owner.sender.node && now < *until && !has_arrived(*vip)
+        })
     }
 
     fn may_take_early(

@@ -55,8 +55,9 @@ impl HelloElection {
         // A node may run several processes.
         for member in self.members.all().filter(|member| member.macs.contains(&mac)) {
             // Between two owners of one group the epoch decides (E21).
-            let groups_alike = self.index.groups_of(vip).any(|id| member.claim_for(id).is_some());
-            if groups_alike || self.may_be_releasing(now, group_id, vip, member) {
+            if self.claims_group_of(member, vip)
+                || self.may_be_releasing(now, group_id, vip, member)
+            {
                 return None;
             }
             if member.has_claims() && is_heard(member) && self.is_candidate(member, Role::Services)
@@ -65,6 +66,11 @@ impl HelloElection {
             }
         }
         rival
+    }
+
+    /// Returns whether `member` claims the group in which this node has put `vip`.
+    pub(super) fn claims_group_of(&self, member: &Member, vip: Vip) -> bool {
+        self.index.groups_of(vip).any(|group_id| member.claim_for(group_id).is_some())
     }
 
     /// Returns whether this node has got the group from `member` so recently that its kernel, or a switch in its name, may still answer.
