@@ -400,7 +400,7 @@ fn edit_moves_an_address_only_if_it_must_and_leaves_a_former_owner() -> Result<(
     let regressions = [
         102, 1_653, 2_828, 4_382, 8_531, 8_732, 9_394, 9_742, 9_864, 12_528, 12_652, 14_873,
         20_860, 22_382, 26_361, 39_411, 45_536, 58_224, 58_623, 62_599, 63_067, 75_634, 79_575,
-        82_625, 91_145, 94_501, 94_515, 97_424, 133_158,
+        82_625, 91_145, 94_501, 94_515, 97_424, 133_158, 147_489, 159_912,
     ];
     let all = Vec::from_iter((0..runs).chain(regressions));
     for seed in number("SEED")?.map_or(all, |seed| vec![seed]) {

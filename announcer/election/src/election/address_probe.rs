@@ -155,6 +155,8 @@ struct AddressProbe {
     refuted: BTreeSet<MacAddress>,
     /// One of them has got a second chance because it probed for the address.
     has_given_second_chance: bool,
+    /// A round has been put off because a rival was probing, too.
+    has_waited_for_rival: bool,
     /// Unknown host that the address is left to for now.
     left_to: Option<MacAddress>,
     /// Member that the address was last left to.
@@ -318,6 +320,17 @@ impl AddressProbes {
         }
     }
 
+    /// Begins the present round for `vip` again when that of a rival is over. Only once, so that a rival cannot keep the address
+    /// from being installed.
+    pub(super) fn wait_for_rival(&mut self, now: Time, vip: Vip) {
+        let Some(probe) = self.probes.get_mut(&vip) else { return };
+        let is_unanswered = probe.round == Round::All && probe.sent > 0 && probe.answered.is_none();
+        if is_unanswered && !probe.has_waited_for_rival {
+            probe.has_waited_for_rival = true;
+            probe.begin(Round::All, now + ADDRESS_PROBE_SPACING * u32::from(ADDRESS_PROBE_COUNT));
+        }
+    }
+
     /// Treats these hardware addresses as those of a member. Addresses left to them as unknown hosts are probed again
     /// soon.
     pub(super) fn mark_as_member(&mut self, macs: &BTreeSet<MacAddress>, now: Time) {
@@ -474,6 +487,7 @@ impl AddressProbe {
             round: Round::All,
             refuted: BTreeSet::new(),
             has_given_second_chance: false,
+            has_waited_for_rival: false,
             left_to: None,
             left_to_member: None,
             needs_second_silence: false,
@@ -828,6 +842,21 @@ mod tests {
             probes.on_probe(vip.ip(), MAC);
         }
         assert!(probes.free.contains_key(&vip));
+    }
+
+    #[test]
+    fn rival_that_keeps_probing_delays_the_address_once() {
+        let vip: Vip = "192.0.2.7".parse().unwrap();
+        let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
+        let (nodes, budget) = (BTreeSet::new(), ArpBudget::default());
+        probes.start(vip, GroupId(1), Role::Services, Time::START);
+        while let Some(now) = probes.next_probe_at() {
+            assert!(now.since_start() <= ADDRESS_PROBE_SPACING * 6, "it is still probed");
+            probes.poll(now, context(&nodes, &budget), &mut outputs);
+            probes.wait_for_rival(now, vip);
+        }
+        assert!(probes.free.contains_key(&vip));
+        assert_eq!(outputs.len(), 1 + usize::from(ADDRESS_PROBE_COUNT));
     }
 
     #[test]

@@ -37,9 +37,11 @@ pub(super) struct Regrouping {
     old_groups: BTreeMap<GroupId, OldGroup>,
     /// Groups of leaving addresses in which no other node serves an address.
     takeable: BTreeMap<GroupId, GroupAge>,
+    /// Groups that an edit has ended. Other nodes may still want them as they were.
+    ended_groups: BTreeMap<GroupId, EndedGroup>,
     /// The last edit that this node has seen.
     last_edit: EditNumber,
-    /// The edit with which each address has left an owned group.
+    /// The edit with which each address has last changed its group.
     left_with: BTreeMap<Vip, EditNumber>,
     /// Groups whose owner has asked for a leaving address, and the last edit that it has thereby seen.
     requested: BTreeMap<GroupId, EditNumber>,
@@ -49,14 +51,22 @@ pub(super) struct Regrouping {
     came_from: BTreeMap<Vip, GroupId>,
     /// Addresses that have left the group of another node.
     elsewhere: BTreeMap<Vip, Elsewhere>,
-    /// Addresses that a node has announced without claiming their group, and until when this node may still see the edit for that.
+    /// Addresses that a node has announced without claiming their group, and when that is forgotten. The node may have seen an
+    /// edit that has not arrived here yet.
     regrouped_by_others: BTreeMap<Vip, (NodeName, Time)>,
     /// Addresses that this node has given away without an offer.
     pub(super) given: BTreeSet<Vip>,
 }
 
-/// Counts the edits in the order in which this node sees them.
+/// Counts the changes of the wanted groups, in the order in which this node sees them.
 type EditNumber = u64;
+
+/// A group as it was before an edit ended it.
+#[derive(Debug, Clone)]
+struct EndedGroup {
+    group: Arc<VipGroup>,
+    until: Time,
+}
 
 /// Where an address still is if its node has not seen the edit.
 #[derive(Debug, Clone)]
@@ -84,7 +94,7 @@ pub(super) struct OldGroup {
     was_unwanted: bool,
 }
 
-/// Whether a group was there before an edit.
+/// Whether a node that has not seen an edit may want a group without the addresses that the edit has added.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum GroupAge {
     New,
@@ -142,6 +152,7 @@ impl HelloElection {
         regrouping.elsewhere.retain(|vip, known| now < known.until && is_wanted(vip));
         regrouping.regrouped_by_others.retain(|vip, (_, until)| now < *until && is_wanted(vip));
         regrouping.given.retain(is_wanted);
+        regrouping.ended_groups.retain(|_, ended| now < ended.until);
         regrouping.last_edit = regrouping.last_edit.saturating_add(1);
         regrouping.left_with.retain(|vip, _| is_wanted(vip));
         let old_claims = &regrouping.old_groups;
@@ -174,11 +185,16 @@ impl HelloElection {
             self.group_mut(*group_id).reserved_until = now + RELEASE_GRACE;
         }
         self.note_takeable_groups(&new_groups, old_groups, old_index);
-        // Of a group that is only claimed, nothing is known to be free when it is wanted again.
         for group_id in left_groups {
-            if !self.desired.groups.contains_key(&group_id)
-                && let Some(held) = self.held_mut(group_id)
-            {
+            if self.desired.groups.contains_key(&group_id) {
+                continue;
+            }
+            if let Some(group) = old_groups.get(&group_id) {
+                let ended = EndedGroup { group: Arc::clone(group), until: now + REGROUPING_TIME };
+                self.regrouping.ended_groups.insert(group_id, ended);
+            }
+            // Of a group that is only claimed, nothing is known to be free when it is wanted again.
+            if let Some(held) = self.held_mut(group_id) {
                 held.free_vips.clear();
                 held.handover = None;
                 self.hello_queue.queue_statement(group_id);
@@ -197,6 +213,7 @@ impl HelloElection {
     ) {
         let until = now + REGROUPING_TIME;
         self.regrouping.came_from.remove(&vip);
+        self.regrouping.left_with.insert(vip, self.regrouping.last_edit);
         let Some(held) = self.held_mut(from) else {
             // The address may have moved before this node sees the edit.
             if let Some((announcer, _)) = self.regrouping.regrouped_by_others.get(&vip)
@@ -233,7 +250,6 @@ impl HelloElection {
         if is_installed {
             old.is_given = false;
             old.leaving.insert(vip);
-            self.regrouping.left_with.insert(vip, self.regrouping.last_edit);
             self.regrouping.elsewhere.remove(&vip);
         }
     }
@@ -259,10 +275,12 @@ impl HelloElection {
             let Some(group) = self.desired.groups.get(group_id) else { continue };
             let is_new = |vip: Vip| old_index.groups_of(vip).next().is_none();
             let vips = group.l2_vips();
+            let ended = self.regrouping.ended_groups.get(group_id);
+            let had_other_vips = ended.is_some_and(|ended| !vips.is_subset(ended.group.l2_vips()));
             if vips.is_disjoint(&here) || !vips.iter().all(|vip| here.contains(vip) || is_new(*vip))
             {
                 self.regrouping.takeable.remove(group_id);
-            } else if old_groups.contains_key(group_id) {
+            } else if old_groups.contains_key(group_id) || had_other_vips {
                 self.regrouping.takeable.insert(*group_id, GroupAge::Existing);
             } else {
                 self.regrouping.takeable.insert(*group_id, GroupAge::New);
@@ -274,6 +292,7 @@ impl HelloElection {
     pub(super) fn on_probe(&mut self, now: Time, ip: IpAddr, mac: MacAddress, is_unicast: bool) {
         self.on_other_frame(now, mac);
         if !is_unicast {
+            self.note_probe_of_rival(now, ip, mac);
             self.address_probes.on_probe(ip, mac);
         }
         let Some((vip, group_id)) = self.new_group_of(ip) else { return };
@@ -298,6 +317,8 @@ impl HelloElection {
     pub(super) fn on_regrouped_vip_announced(&mut self, now: Time, vip: Vip, mac: MacAddress) {
         self.note_announcer(now, vip, mac);
         if let Some((vip, group_id)) = self.new_group_of(vip.ip()) {
+            // Another node serves an address of the group now.
+            self.regrouping.takeable.remove(&group_id);
             self.request_if_leaving(vip, group_id);
         }
     }
@@ -372,7 +393,9 @@ impl HelloElection {
                     let is_requested = requested
                         .get(&id)
                         .is_some_and(|seen| *seen >= self.regrouping.edit_of(vip));
-                    *gets_owner && !is_over && !is_requested
+                    // The hello that ends the wait for a takeover may come right after the probe.
+                    let may_stay = self.regrouping.takeable.contains_key(&id);
+                    *gets_owner && !is_over && (may_stay || !is_requested)
                 });
                 if waits {
                     old.leaving.insert(vip);

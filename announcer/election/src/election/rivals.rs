@@ -11,6 +11,7 @@ use crate::election::owner::RELEASE_TIMEOUT;
 use crate::election::timers::Timer;
 use crate::model::hello::{GroupId, SenderId};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
 use types::kubernetes::Role;
@@ -83,6 +84,15 @@ impl HelloElection {
         held.free_vips.contains(&vip)
             && previous.owner == member.id
             && now < held.since + short_fence_time(self.options.interval) + RELEASE_TIMEOUT
+    }
+
+    /// Handles a probe for `ip` that the host at `mac` has sent to all. Two rivals that probe at the same time would both find the
+    /// address free (RFC 5227 section 2.1.1), so the one with the lower ID waits (E56).
+    pub(super) fn note_probe_of_rival(&mut self, now: Time, ip: IpAddr, mac: MacAddress) {
+        let Ok(vip) = Vip::new(ip) else { return };
+        if self.rival(now, vip, mac).is_some_and(|rival| self.our_id < rival.id) {
+            self.address_probes.wait_for_rival(now, vip);
+        }
     }
 
     /// Records that the rival at `mac` has `vip`, if this node has it installed as well (E57).
