@@ -94,7 +94,7 @@ pub(super) struct OldGroup {
     was_unwanted: bool,
 }
 
-/// Whether a node that has not seen an edit may want a group without the addresses that the edit has added.
+/// Whether a group was there before an edit. A node that has not seen the edit wants an existing one without the added addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum GroupAge {
     New,
@@ -276,11 +276,11 @@ impl HelloElection {
             let is_new = |vip: Vip| old_index.groups_of(vip).next().is_none();
             let vips = group.l2_vips();
             let ended = self.regrouping.ended_groups.get(group_id);
-            let had_other_vips = ended.is_some_and(|ended| !vips.is_subset(ended.group.l2_vips()));
+            let has_gained_vips = ended.is_some_and(|ended| !vips.is_subset(ended.group.l2_vips()));
             if vips.is_disjoint(&here) || !vips.iter().all(|vip| here.contains(vip) || is_new(*vip))
             {
                 self.regrouping.takeable.remove(group_id);
-            } else if old_groups.contains_key(group_id) || had_other_vips {
+            } else if old_groups.contains_key(group_id) || has_gained_vips {
                 self.regrouping.takeable.insert(*group_id, GroupAge::Existing);
             } else {
                 self.regrouping.takeable.insert(*group_id, GroupAge::New);
@@ -317,8 +317,6 @@ impl HelloElection {
     pub(super) fn on_regrouped_vip_announced(&mut self, now: Time, vip: Vip, mac: MacAddress) {
         self.note_announcer(now, vip, mac);
         if let Some((vip, group_id)) = self.new_group_of(vip.ip()) {
-            // Another node serves an address of the group now.
-            self.regrouping.takeable.remove(&group_id);
             self.request_if_leaving(vip, group_id);
         }
     }
@@ -393,9 +391,7 @@ impl HelloElection {
                     let is_requested = requested
                         .get(&id)
                         .is_some_and(|seen| *seen >= self.regrouping.edit_of(vip));
-                    // The hello that ends the wait for a takeover may come right after the probe.
-                    let may_stay = self.regrouping.takeable.contains_key(&id);
-                    *gets_owner && !is_over && (may_stay || !is_requested)
+                    *gets_owner && !is_over && !is_requested
                 });
                 if waits {
                     old.leaving.insert(vip);
