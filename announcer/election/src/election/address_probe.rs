@@ -153,10 +153,7 @@ struct AddressProbe {
     round: Round,
     /// Hosts that did not answer when they were asked themselves.
     refuted: BTreeSet<MacAddress>,
-    /// One of them has got a second chance because it probed for the address.
-    has_given_second_chance: bool,
-    /// A round has been put off because a rival was probing, too.
-    has_waited_for_rival: bool,
+    other_probers: OtherProbers,
     /// Unknown host that the address is left to for now.
     left_to: Option<MacAddress>,
     /// Member that the address was last left to.
@@ -164,6 +161,15 @@ struct AddressProbe {
     /// Another cluster has the address, so one silent round may only be its failover.
     needs_second_silence: bool,
     is_reported: bool,
+}
+
+/// What other hosts have caused by probing for the same address. Each happens only once.
+#[derive(Debug, Clone, Copy)]
+struct OtherProbers {
+    /// The answers of a host have counted again although it had not answered when it was asked itself.
+    had_second_chance: bool,
+    /// A round has been put off for that of a rival.
+    were_awaited: bool,
 }
 
 /// Sender of an answer.
@@ -309,14 +315,14 @@ impl AddressProbes {
             return;
         };
         // Only once: if switches answer in the name of both, two hosts would keep each other probing for ever.
-        if probe.has_given_second_chance {
+        if probe.other_probers.had_second_chance {
             return;
         }
         if probe.round == Round::Host(mac) && probe.answered.is_none() {
-            probe.has_given_second_chance = true;
+            probe.other_probers.had_second_chance = true;
             probe.begin(Round::All, probe.next_probe_at);
         } else if probe.refuted.remove(&mac) {
-            probe.has_given_second_chance = true;
+            probe.other_probers.had_second_chance = true;
         }
     }
 
@@ -325,8 +331,8 @@ impl AddressProbes {
     pub(super) fn wait_for_rival(&mut self, now: Time, vip: Vip) {
         let Some(probe) = self.probes.get_mut(&vip) else { return };
         let is_unanswered = probe.round == Round::All && probe.sent > 0 && probe.answered.is_none();
-        if is_unanswered && !probe.has_waited_for_rival {
-            probe.has_waited_for_rival = true;
+        if is_unanswered && !probe.other_probers.were_awaited {
+            probe.other_probers.were_awaited = true;
             probe.begin(Round::All, now + ADDRESS_PROBE_SPACING * u32::from(ADDRESS_PROBE_COUNT));
         }
     }
@@ -486,8 +492,7 @@ impl AddressProbe {
             answered: None,
             round: Round::All,
             refuted: BTreeSet::new(),
-            has_given_second_chance: false,
-            has_waited_for_rival: false,
+            other_probers: OtherProbers { had_second_chance: false, were_awaited: false },
             left_to: None,
             left_to_member: None,
             needs_second_silence: false,
