@@ -45,7 +45,7 @@ PARTS=(
   'networks          kube-proxy in the modes iptables and ipvs, Flannel, Cilium, and a cluster with IPv6 alone'
   'kubernetes        whole clusters of the oldest and of the newest version'
   'arm               arm64 and armv7: wire formats and command lines in qemu-user, a VIP in a virtual machine'
-  'dockerfiles       both Dockerfiles compile from source, for this machine and across'
+  'dockerfiles       the Dockerfiles compile from source, for this machine and across'
   'laptop            a user without Rust types the lines of the README for kind, with real Docker and kind'
 )
 

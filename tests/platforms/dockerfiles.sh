@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# dockerfiles.sh [PLATFORM...]: builds both Dockerfiles from source with buildah, for this machine and for linux/arm64, and runs the programs
-# in the images. Needs root.
+# dockerfiles.sh [PLATFORM...]: builds the Dockerfiles from source with buildah, for this machine and for linux/arm64, and runs the programs
+# that they give. Needs root.
 #
 # With RUST_IMAGE=docker.io/library/rust:1.95-bookworm that image is pulled. Without it no registry is asked: the base is an image made
 # here, into which this machine's compilers are mounted, and target/ as a cache. That leaves out what toolchain.sh installs in the real one.
@@ -35,6 +35,22 @@ make_stand_in() {
   own_buildah commit --quiet --rm "$container" "$RUST_IMAGE" >/dev/null
 }
 
+# build_dockerfile FILE OPTION...: for PLATFORM.
+build_dockerfile() {
+  # With runc: for a chroot buildah starts itself without variables, and an unpacked one then misses its libraries.
+  own_buildah build --isolation oci --network host --platform "$PLATFORM" --build-arg "RUST_IMAGE=$RUST_IMAGE" "${MOUNTS[@]}" \
+    --build-arg "BUILDPLATFORM=$BUILD_PLATFORM" --file "$@" .
+}
+
+# check_program FILE: it has to run on PLATFORM, without any library.
+check_program() {
+  local program=${1##*/} emulator=()
+  [[ $(rustc --print host-tuple) == "$TARGET" ]] || emulator=("qemu-${GNU%%-*}-static")
+  is_static "$1" || die "$program is no static binary"
+  [[ $(platform_of "$1") == "$PLATFORM" ]] || die "$program is not for $PLATFORM"
+  [[ $("${emulator[@]}" "$1" --version) == *"$VERSION"* ]] || die "$program for $PLATFORM does not tell its version"
+}
+
 if [[ -z ${RUST_IMAGE:-} ]]; then
   packaging/toolchain.sh "$@"
   cargo fetch --locked
@@ -44,22 +60,20 @@ choose_platform native
 BUILD_PLATFORM=$PLATFORM # buildah 1.28 does not set it in FROM, as BuildKit does
 for platform in "$@"; do
   choose_platform "$platform"
-  emulator=()
-  [[ $(rustc --print host-tuple) == "$TARGET" ]] || emulator=("qemu-${GNU%%-*}-static")
   for pair in kube-vip:Dockerfile.announcer kube-vip-cloud-provider:Dockerfile.ccm; do
     program=${pair%:*}
-    # With runc: for a chroot buildah starts itself without variables, and an unpacked one then misses its libraries.
-    own_buildah build --isolation oci --network host --platform "$PLATFORM" --build-arg "RUST_IMAGE=$RUST_IMAGE" "${MOUNTS[@]}" \
-      --build-arg "BUILDPLATFORM=$BUILD_PLATFORM" --file "${pair#*:}" --iidfile "$WORK/id" .
+    build_dockerfile "${pair#*:}" --iidfile "$WORK/id"
     described=$(own_buildah inspect --type image --format '{{.OCIv1.Architecture}} {{.OCIv1.Config.Entrypoint}}' "$(<"$WORK/id")")
     [[ $described == "$(cut -d / -f 2 <<<"$PLATFORM") [/$program]" ]] || die "$program for $PLATFORM is described as $described"
     root=$(own_buildah mount "$(own_buildah from --pull-never --platform "$PLATFORM" "$(<"$WORK/id")")")
     files=$(find "$root" -type f -printf '%P\n' | sort | xargs)
     [[ $files == "etc/ssl/certs/ca-certificates.crt $program licenses/NOTICES.txt" ]] || die "the image of $program has $files"
     grep -q '^-------- tokio-.*/LICENSE$' "$root/licenses/NOTICES.txt" || die "the image of $program lacks the licences of crates"
-    is_static "$root/$program" || die "$program is no static binary"
-    [[ $(platform_of "$root/$program") == "$PLATFORM" ]] || die "$program is not for $PLATFORM"
-    [[ $("${emulator[@]}" "$root/$program" --version) == *"$VERSION"* ]] || die "$program for $PLATFORM does not tell its version"
+    check_program "$root/$program"
     say "${pair#*:} builds $program for $PLATFORM"
   done
+  build_dockerfile Dockerfile.plugin --output "$WORK/plugin"
+  check_program "$WORK/plugin/kubectl-vip"
+  rm -r "$WORK/plugin"
+  say "Dockerfile.plugin builds kubectl-vip for $PLATFORM"
 done
