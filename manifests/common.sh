@@ -27,6 +27,19 @@ is_ssh() {
   [[ ${program##*/} == ssh ]]
 }
 
+# has_turned_sharing_off NODE: whether the user has set "ControlPath none" or "ControlMaster no" for it. `ssh -G` prints both like its
+# defaults. ssh keeps the first value that it reads, so it is asked with a copy of the user's file that ends with other defaults.
+has_turned_sharing_off() {
+  local command own copy settings
+  read -ra command <<<"$SSH"
+  own=$("${command[@]}" -G -v "$1" </dev/null 2>&1 | tr -d '\r' | sed -n 's/^debug1: Reading configuration data //p' | head -n 1) || true
+  copy=$(mktemp "$KUBE_VIP_SSH_SOCKETS/config.XXXXXX")
+  if [[ -f $own ]]; then cat "$own" >"$copy"; fi
+  printf '\nHost *\nControlMaster auto\nControlPath /default\n' >>"$copy"
+  settings=$("${command[@]}" -F "$copy" -G "$1" </dev/null 2>/dev/null) || return 1
+  grep -q '^controlmaster false' <<<"$settings" || ! grep -q '^controlpath ' <<<"$settings"
+}
+
 # on_node NODE WORD...: runs a command there.
 # Options on the command line would override the user's ssh configuration, so each is added only where that has none for this node.
 # A login that needs a second factor, for example, is only usable through the user's own ControlPath.
@@ -36,8 +49,7 @@ on_node() {
   if is_ssh; then
     settings=$("${command[@]}" -G "$1" </dev/null 2>/dev/null) || true
     if ! grep -q '^connecttimeout [0-9]' <<<"$settings"; then command+=(-o ConnectTimeout=10); fi
-    # ssh -G does not print ControlPath=none.
-    if ! grep -q '^controlpath ' <<<"$settings" && [[ $SSH != *ControlPath* ]]; then
+    if ! grep -q '^controlpath ' <<<"$settings" && ! has_turned_sharing_off "$1"; then
       command+=(-o ControlMaster=auto -o "ControlPath=$KUBE_VIP_SSH_SOCKETS/%C" -o ControlPersist=30)
     fi
   fi

@@ -61,6 +61,28 @@ async fn open_login_of_the_user_is_used() -> Result<()> {
     Ok(())
 }
 
+/// ssh reports both settings like its defaults, with which the scripts share a login.
+#[tokio::test]
+async fn no_login_is_shared_where_the_user_has_turned_that_off() -> Result<()> {
+    let lan = MadeLan::make(1).await?;
+    let site = Site::new().await?;
+    let _sshd = start_sshd(&lan, &site).await?;
+    let logins = site.folder.join("logins");
+    let count_logins = format!("PermitLocalCommand yes\nLocalCommand echo >>{}", logins.display());
+    for (settings, is_shared) in [
+        ("ControlPath none", false),
+        ("Host 198.18.0.*\nControlMaster no", false),
+        ("Host another\nControlPath none\nControlMaster no", true),
+    ] {
+        std::fs::write(site.folder.join("ssh.conf"), format!("{count_logins}\n{settings}"))?;
+        std::fs::write(&logins, "")?;
+        site.succeeds(&[("NODES", NODE)]).await?;
+        let count = std::fs::read_to_string(&logins)?.lines().count();
+        ensure!(count > 0 && (count == 1) == is_shared, "{count} logins with {settings:?}");
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn installation_and_upgrade_stay_below_the_ssh_limit_of_ufw() -> Result<()> {
     let lan = MadeLan::make(1).await?;
