@@ -84,6 +84,8 @@ impl Ipv6Router {
         // Not by SIGTERM, at which radvd withdraws the default route.
         if let Some(mut radvd) = self.radvd.take() {
             radvd.kill().await?;
+            // Its child may still hold the lock on the pid file. The next radvd would then log "started", and exit.
+            self.folder = ScratchFolder::new()?;
         }
         let former = std::mem::replace(&mut self.prefixes, prefixes.to_vec());
         // A DHCP server on the router follows its addresses. It gives the new prefix before the hosts ask for it, and without
