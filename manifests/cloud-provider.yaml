@@ -98,7 +98,7 @@ metadata:
     app.kubernetes.io/name: kube-vip-cloud-provider
     app.kubernetes.io/component: cloud-provider
     app.kubernetes.io/part-of: kube-vip
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   serviceName: kube-vip-cloud-provider
   replicas: 2   # a pod of a StatefulSet is not replaced while its node is lost
@@ -115,7 +115,7 @@ spec:
         app.kubernetes.io/name: kube-vip-cloud-provider
         app.kubernetes.io/component: cloud-provider
         app.kubernetes.io/part-of: kube-vip
-        app.kubernetes.io/version: "0.8.0"
+        app.kubernetes.io/version: "0.9.0"
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "10258"
@@ -151,7 +151,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: kube-vip-cloud-provider
-        image: localhost/kube-vip-cloud-provider:v0.8.0
+        image: localhost/kube-vip-cloud-provider:v0.9.0
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         args:

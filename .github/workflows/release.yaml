@@ -1,4 +1,4 @@
-# For a tag such as v0.8.0: images and charts go to the registry of whoever owns the repository, all of `make release` to a release page,
+# For a tag such as v0.9.0: images and charts go to the registry of whoever owns the repository, all of `make release` to a release page,
 # and the manual to GitHub Pages. Nothing is published before the tests have passed.
 name: release
 on:

@@ -7,7 +7,7 @@ image:
   repository: localhost/kube-vip-cloud-provider
   pullPolicy: IfNotPresent
   # Default: v and the version of the chart.
-  # tag: v0.8.0
+  # tag: v0.9.0
 
 imagePullSecrets: []
 

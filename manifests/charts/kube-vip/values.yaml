@@ -4,7 +4,7 @@ image:
   repository: localhost/kube-vip
   pullPolicy: IfNotPresent
   # Default: v and the version of the chart.
-  # tag: v0.8.0
+  # tag: v0.9.0
 
 # Address of the control plane, used with env.cp_enable: "true".
 config:

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: kube-vip-cp-ds
     app.kubernetes.io/component: announcer
     app.kubernetes.io/part-of: kube-vip
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   selector:
     matchLabels:
@@ -23,7 +23,7 @@ spec:
         app.kubernetes.io/name: kube-vip-cp-ds
         app.kubernetes.io/component: announcer
         app.kubernetes.io/part-of: kube-vip
-        app.kubernetes.io/version: "0.8.0"
+        app.kubernetes.io/version: "0.9.0"
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "2113"
@@ -46,7 +46,7 @@ spec:
               - {key: node-role.kubernetes.io/master, operator: Exists}
       containers:
       - name: kube-vip
-        image: "localhost/kube-vip:v0.8.0"
+        image: "localhost/kube-vip:v0.9.0"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         args: [manager]

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: kube-vip
     app.kubernetes.io/component: announcer
     app.kubernetes.io/part-of: kube-vip
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
   annotations:
     prometheus.io/scrape: "true"
     prometheus.io/port: "2112"
@@ -20,7 +20,7 @@ spec:
   priority: 2000001000
   containers:
   - name: kube-vip
-    image: "localhost/kube-vip:v0.8.0"
+    image: "localhost/kube-vip:v0.9.0"
     imagePullPolicy: IfNotPresent
     terminationMessagePolicy: FallbackToLogsOnError
     args: [manager]

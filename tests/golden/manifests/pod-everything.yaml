@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: kube-vip
     app.kubernetes.io/component: announcer
     app.kubernetes.io/part-of: kube-vip
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0"
 spec:
   automountServiceAccountToken: false
   hostNetwork: true
