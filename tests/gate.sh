@@ -13,13 +13,11 @@ PARTS=(lab-variants cluster-variants upgrade gitops walk seeds)
 export SOAK_BUILD=test
 # `make soak` would repeat a failed part with other counts.
 export REPEAT_TARGET=gate
-# The release before the last, which CI no longer rolls from.
-export OLD_VERSIONS=0.6.0
 # Every fifth seed begins with the last release.
 export WALK_SEEDS='1 2 5' WALKS_AT_ONCE=2
 # Thirty times the seeds of CI.
 export AFTER_CI=1 SEEDS=30000
-unset SIMULATION SEED WALK_STEPS
+unset SIMULATION SEED WALK_STEPS OLD_VERSIONS
 
 # Prints a hash of all files, committed or not. It leaves out the documentation, which is written while the gate runs.
 hash_of_sources() {

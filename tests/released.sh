@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # released.sh VERSION: prints a folder with what was released as VERSION: the programs kube-vip and kube-vip-cloud-provider, and their
-# images as docker-archives, kube-vip.tar and kube-vip-cloud-provider.tar.
+# images as docker-archives, kube-vip.tar and kube-vip-cloud-provider.tar. The VERSION "last" is the last one in releases.txt.
 #
 # The images are taken from $KUBE_VIP_RELEASED/COMMIT (the same names with .tar.xz). Without that variable they are built from the
 # commit, once, which takes minutes. What is printed is
@@ -18,20 +18,12 @@ if [[ ${1:-} == --cached || ${1:-} == --available ]]; then
   shift
 fi
 
-# The commits that versions were released from.
-case ${1:-} in
-  0.1.0) COMMIT=152c5d9 ;;
-  0.2.0) COMMIT=3012ec5 ;;
-  0.3.0) COMMIT=e6de102 ;;
-  0.4.0) COMMIT=f6c5406 ;;
-  0.5.0) COMMIT=d2c65eb ;;
-  0.6.0) COMMIT=c7c8e1f ;;
-  0.7.0 | last) COMMIT=8c18666 ;;
-  *)
-    echo "released.sh: no version \"${1:-}\" was released" >&2
-    exit 2
-    ;;
-esac
+# Each line of releases.txt has a version, and the commit that it was released from.
+COMMIT=$(awk -v wanted="${1:-}" '$1 == wanted || wanted == "last" { commit = $2 } END { print commit }' "$REPOSITORY/tests/releases.txt")
+if [[ -z $COMMIT ]]; then
+  echo "released.sh: no version \"${1:-}\" was released" >&2
+  exit 2
+fi
 
 # build FOLDER: the images of the commit, as it makes them itself, but with little optimisation and so without its limit of their size.
 build() {
@@ -44,13 +36,14 @@ build() {
   echo "released.sh: building $COMMIT; this takes minutes" >&2
   mkdir "$source"
   git -c safe.directory="$REPOSITORY" -C "$REPOSITORY" archive "$COMMIT" | tar -x -C "$source"
-  # Up to 0.2.0.
+  # 0.1.0 and 0.2.0 have the limit in this script.
   [[ ! -e $source/tests/images.sh ]] || sed -i 's/^SMALLER_THAN=.*/SMALLER_THAN=1000000000/' "$source/tests/images.sh"
   sed -i -E 's/opt-level = "[sz]"/opt-level = 1/' "$source/Cargo.toml"
   env -u CARGO_TARGET_DIR -u RUSTC_BOOTSTRAP -u REGISTRY -u KUBE_VIP_IMAGE -u PLATFORM -u MAKEFLAGS \
     CARGO_PROFILE_RELEASE_OPT_LEVEL=1 CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 \
     make --no-print-directory -C "$source" images >&2
   mv "$source"/target/images/*.tar "$1"
+  [[ ! -e $source/target/release/$PLUGIN ]] || mv "$source/target/release/$PLUGIN" "$1"
   rm -rf "$source"
 }
 

@@ -32,7 +32,7 @@ PARTS=(
   'year              every control plane of a kubeadm cluster is replaced, upgraded and gets new certificates, beside a client'
   'systemd           a real systemd with networkd and DHCP: reboots of an owner, and the Debian package from installation to purge'
   'kine              the control-plane address on API servers with kine and MariaDB, as in k3s with MySQL'
-  'upgrade           nodes beside those of OLD_VERSIONS (0.1.0 to 0.6.0); a cluster is rolled from each, and back'
+  'upgrade           each of OLD_VERSIONS (all releases) stores Services and is stopped; the programs of today go on from that'
   'original          the way back to the original kube-vip and its cloud provider, and forth again'
   'gitops            Helm, kustomize, Argo CD, OpenTofu and the apply engine of Flux, with the files of examples/'
   'gateways          the Services of gateways, and Traefik with a real Gateway'
@@ -147,19 +147,19 @@ plain_cargo_test() {
   done
 }
 
-upgrade_from_older_releases() {
-  local version
+upgrade_from_each_release() {
+  local version status=0
   local -a versions
-  read -ra versions <<<"${OLD_VERSIONS:-0.6.0 0.5.0 0.4.0 0.3.0 0.2.0 0.1.0}"
+  read -ra versions <<<"${OLD_VERSIONS:-$(cut -d ' ' -f 1 tests/releases.txt | xargs)}"
   "$BED" build
   build static
   for version in "${versions[@]}"; do
-    tests/released.sh "$version" >/dev/null # the test cluster has no route to the outside
-    UPGRADE_FROM=$version cluster_tests disruptive::upgrade
+    say "from $version"
+    tests/released.sh "$version" >/dev/null
+    UPGRADE_FROM=$version run_tests netns --nocapture stopped_upgrade:: || status=1
+    UPGRADE_FROM=$version run_tests compatibility edited_services:: || status=1
   done
-  # A lab beside an older release has its version in its name, as 0_6_0.
-  run_tests netns --test-threads=1 "${versions[@]//./_}"
-  if [[ " ${versions[*]} " == *' 0.6.0 '* ]]; then UPGRADE_FROM=0.6.0 run_tests compatibility edited_services::; fi
+  return "$status"
 }
 
 play_seeds() {
@@ -239,7 +239,7 @@ run() {
       build static
       run_tests netns --nocapture platforms::kine::
       ;;
-    upgrade) upgrade_from_older_releases ;;
+    upgrade) upgrade_from_each_release ;;
     original)
       tools/program.sh kube-vip >/dev/null # the test cluster has no route to the outside
       tools/program.sh kube-vip-cloud-provider >/dev/null

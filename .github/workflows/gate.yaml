@@ -30,7 +30,7 @@ jobs:
       id: released
       with:
         path: ~/.cache/kube-vip-released
-        key: released-for-gate-${{ hashFiles('tests/released.sh', 'tests/gate.sh') }}
+        key: released-for-gate-${{ hashFiles('tests/released.sh', 'tests/releases.txt') }}
     - run: tests/released.sh last
     - run: make gate
     # Also after a failure, or a gate that stays red builds both releases every week.

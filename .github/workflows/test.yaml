@@ -42,7 +42,7 @@ jobs:
       id: released
       with:
         path: ~/.cache/kube-vip-released
-        key: released-${{ hashFiles('tests/released.sh') }}
+        key: released-${{ hashFiles('tests/released.sh', 'tests/releases.txt') }}
         lookup-only: true
     - if: steps.released.outputs.cache-hit != 'true'
       run: apt-get update && apt-get install --yes --no-install-recommends buildah && tests/released.sh last
@@ -68,7 +68,7 @@ jobs:
     - uses: actions/cache/restore@v4
       with:
         path: ~/.cache/kube-vip-released
-        key: released-${{ hashFiles('tests/released.sh') }}
+        key: released-${{ hashFiles('tests/released.sh', 'tests/releases.txt') }}
         fail-on-cache-miss: true
     - run: make test ALL=1 PART=${{ matrix.part }}
     - uses: actions/upload-artifact@v4

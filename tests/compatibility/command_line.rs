@@ -370,7 +370,7 @@ async fn said(
 #[tokio::test]
 async fn setting_names_match_recording() -> Result<()> {
     let mut facts = facts_about("names").await?;
-    let last = &read(tests::released::LAST, "names")?;
+    let last = &read(tests::released::last(), "names")?;
     let all: Vec<_> = iter(names()?)
         .map(|(place, name)| async move { understood(place, &name, last).await })
         .buffer_unordered(AT_ONCE)

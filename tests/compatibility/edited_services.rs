@@ -61,7 +61,7 @@ async fn settled_addresses(bare: &Bare, stage: &str) -> Result<BTreeMap<String, 
 
 #[tokio::test]
 async fn upgrade_moves_no_service_after_random_edits() -> Result<()> {
-    let version = std::env::var("UPGRADE_FROM").unwrap_or_else(|_| released::LAST.to_owned());
+    let version = released::version_to_replace();
     let mut rng = Rng::new(std::env::var("SEED").map_or(Ok(1), |seed| seed.parse())?);
     let bare = Bare::start().await?;
     bare.set_pools(&json!({

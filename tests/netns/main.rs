@@ -21,6 +21,7 @@ mod port_mapping;
 mod random_walk;
 mod restores;
 mod standalone;
+mod stopped_upgrade;
 mod switches;
 mod tenant_fields;
 mod udp_flows;

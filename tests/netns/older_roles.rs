@@ -1,4 +1,4 @@
-//! A newly printed DaemonSet under the roles of each release and of the original kube-vip. The API server enforces them.
+//! A newly printed DaemonSet under the roles of the last release and of the original kube-vip. The API server enforces them.
 
 use crate::dhcp::fixture::shell;
 use crate::l2_failover::health::await_owner;
@@ -16,7 +16,7 @@ use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::BareSegment;
 use tests::local::{ScratchFile, program, root};
 use tests::process::{output, run};
-use tests::released::LAST;
+use tests::released;
 use tests::routed_segment::{ROUTER, VIP, start_frr};
 use tests::segment::carrying;
 
@@ -202,20 +202,16 @@ async fn serves_control_plane_alone(roles: Roles) -> Result<()> {
     await_control_plane(&segment).await
 }
 
-fn recorded(version: &str, file: &str) -> Result<String> {
-    Ok(std::fs::read_to_string(root().join("tests/compatibility").join(version).join(file))?)
-}
-
 enum Roles {
-    Release(&'static str),
+    LastRelease,
     Original(Rights),
 }
 
 impl Roles {
-    /// Returns this `file` of a release. The original has one role for all uses.
+    /// Returns this `file` of the last release. The original has one role for all uses.
     fn manifest(&self, file: &str) -> Result<String> {
         match self {
-            Self::Release(version) => recorded(version, file),
+            Self::LastRelease => Ok(std::fs::read_to_string(released::recording().join(file))?),
             Self::Original(rights) => Ok(role_of_original(rights, None)),
         }
     }
@@ -236,11 +232,7 @@ macro_rules! tests_of_modes {
 }
 
 tests_of_modes! {
-    release_0_1: Roles::Release("0.1.0") =>
-        serves_services_and_control_plane_in_layer_2, serves_bgp_and_routing_table, serves_control_plane_alone;
-    release_0_3: Roles::Release("0.3.0") =>
-        serves_services_and_control_plane_in_layer_2, serves_bgp_and_routing_table;
-    last_release: Roles::Release(LAST) =>
+    last_release: Roles::LastRelease =>
         serves_services_and_control_plane_in_layer_2, serves_bgp_and_routing_table, serves_control_plane_alone;
     original_with_endpoints: Roles::Original(WITH_ENDPOINTS) =>
         serves_services_and_control_plane_in_layer_2, serves_bgp_and_routing_table, serves_control_plane_alone;
@@ -252,36 +244,6 @@ tests_of_modes! {
         serves_services_and_control_plane_in_layer_2, serves_bgp_and_routing_table, serves_control_plane_alone;
     original_guide_with_slices: Roles::Original(WITH_SLICES.split_at(5).0) =>
         serves_services_and_control_plane_in_layer_2, serves_bgp_and_routing_table, serves_control_plane_alone;
-}
-
-/// Returns the accounts, roles and bindings in `file` of a release.
-fn access_objects(version: &str, file: &str) -> Result<Vec<Value>> {
-    let mut objects: Vec<Value> = serde_saphyr::from_multiple(&recorded(version, file)?)?;
-    objects.retain(|object| object["kind"] != "DaemonSet");
-    Ok(objects)
-}
-
-/// A release needs no labs of its own while its roles equal those of one in the list above.
-#[test]
-fn every_release_has_the_roles_of_a_tested_one() -> Result<()> {
-    let tested: [(&str, &[&str]); 2] =
-        [(SERVICES_FILE, &["0.1.0", "0.3.0", LAST]), (CONTROL_PLANE_FILE, &["0.1.0", LAST])];
-    for entry in std::fs::read_dir(root().join("tests/compatibility"))? {
-        let entry = entry?;
-        if !entry.path().is_dir() {
-            continue;
-        }
-        let version = entry.file_name().to_string_lossy().into_owned();
-        for (file, releases) in tested {
-            let known = releases.iter().map(|release| access_objects(release, file));
-            let known = known.collect::<Result<Vec<_>>>()?;
-            ensure!(
-                known.contains(&access_objects(&version, file)?),
-                "no lab has the roles of {version}/{file}"
-            );
-        }
-    }
-    Ok(())
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Both programs are rolled from a release to this version and back, with named pools, a gateway and a peer from the ConfigMap.
+//! Both programs are rolled from the last release to this version and back, with named pools, a gateway and a peer from the ConfigMap.
 //! They have the roles of that release throughout.
 //!
 //! ```text
@@ -21,7 +21,7 @@ use tests::cluster::{LATER, SOON, wait};
 use tests::e2e_hosts::{CLIENT, ipv4};
 use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::objects::NAMESPACE;
-use tests::local::{binary, cloud_provider_command_of, root};
+use tests::local::{binary, cloud_provider_command_of};
 use tests::process::Running;
 use tests::released;
 use tests::routers::{Program, Router, neighbor, next_hops_in_kernel};
@@ -62,7 +62,8 @@ struct Version {
 }
 
 impl Version {
-    async fn released(name: &'static str) -> Result<Self> {
+    async fn released() -> Result<Self> {
+        let name = released::last();
         let folder = released::folder(name).await?;
         Ok(Self {
             name,
@@ -118,7 +119,7 @@ impl Lab {
     /// Starts `version` with a Service of each pool, and with n1 as the owner of all.
     async fn start(version: &Version) -> Result<Self> {
         let mut segment = BareSegment::with_slow_hellos(2).await?;
-        let manifests = root().join("tests/compatibility").join(version.name);
+        let manifests = released::recording();
         for file in ["announcer.yaml", "cloud-provider.yaml"] {
             segment.api.apply(&manifests.join(file)).await?;
         }
@@ -263,10 +264,6 @@ impl Lab {
         self.provider.signal("TERM").await?;
         self.provider.ended(SOON).await?;
         self.provider = start_provider(&self.segment, &version.provider)?;
-        for served in &mut self.services {
-            let annotations = served.allocation.get_mut(0).context("no annotations")?;
-            released::expect_record(&served.service, annotations).await?;
-        }
         let used: BTreeSet<IpAddr> =
             self.services.iter().flat_map(|served| served.addresses.clone()).collect();
         let given = self.create(NewService::called(name).annotated(POOL, "dmz")).await?;
@@ -311,26 +308,7 @@ fn start_provider(segment: &BareSegment, program: &Path) -> Result<Running> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_and_rollback_keep_the_addresses_of_named_pools() -> Result<()> {
-    roll_from(released::LAST).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn upgrade_from_0_6_0_and_rollback_keep_the_addresses_of_named_pools() -> Result<()> {
-    roll_from("0.6.0").await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn upgrade_from_0_5_0_and_rollback_keep_the_addresses_of_named_pools() -> Result<()> {
-    roll_from("0.5.0").await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn upgrade_from_0_4_0_and_rollback_keep_the_addresses_of_named_pools() -> Result<()> {
-    roll_from("0.4.0").await
-}
-
-async fn roll_from(release: &'static str) -> Result<()> {
-    let old = Version::released(release).await?;
+    let old = Version::released().await?;
     let new = Version::today()?;
     let mut lab = Lab::start(&old).await?;
 

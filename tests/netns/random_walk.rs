@@ -227,7 +227,7 @@ impl Walk {
     /// Replaces one process of the last release after the other, between edits. That release is
     /// held to no promise but that the steady Services answer.
     async fn upgrade(&mut self) -> Result<()> {
-        self.say(&format!("upgrade from {}", released::LAST));
+        self.say(&format!("upgrade from {}", released::last()));
         let is_steady = |key: &String| key.contains("steady");
         let (_, found) = self.await_promises(is_steady).await?;
         self.record(found)?;
@@ -505,7 +505,7 @@ async fn edits_and_faults_break_no_promise() -> Result<()> {
     walk.cluster.save_logs(&walk.log_folder())?;
     let Walk { seed, steps, faults, checks, violations, .. } = &walk;
     let beside = match walk.cluster.options.version {
-        Version::Released => format!(", beside {}", released::LAST),
+        Version::Released => format!(", beside {}", released::last()),
         Version::Today => String::new(),
     };
     let end = if result.is_ok() { "" } else { "; stopped by an error" };

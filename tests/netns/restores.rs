@@ -121,7 +121,7 @@ async fn recovery_keeps_a_routed_address_although_the_pools_come_last() -> Resul
 async fn upgrade_renumbers_no_copy_that_has_its_address_in_the_status() -> Result<()> {
     let mut lab = TwoClusters::make("192.0.2.100-192.0.2.119", "192.0.2.150-192.0.2.169").await?;
     lab.start_router().await?;
-    lab.start_test_cluster(&BGP, Some(&released::folder(released::LAST).await?)).await?;
+    lab.start_test_cluster(&BGP, Some(&released::folder(released::last()).await?)).await?;
     let copy = lab.restore_chosen("idle", "192.0.2.107").await?;
     let is_open = |now: &Service| {
         let is_pending = annotation(now, ALLOCATION)?.contains("check=pending");

@@ -768,7 +768,6 @@ impl Access {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeHealthByRole {
     /// Health for Services.
-    #[serde(rename = "standing")]
     pub services: NodeHealth,
     /// Health for the control plane.
     #[serde(default, skip_serializing_if = "NodeHealth::is_healthy")]

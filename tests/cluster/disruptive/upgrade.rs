@@ -1,4 +1,4 @@
-//! A cluster is rolled from a released version to this one and back, and nodes of both stand side by side: addresses stay, and one node
+//! A cluster is rolled from the last release to this one and back, and nodes of both stand side by side: addresses stay, and one node
 //! at a time answers for them.
 
 use announcer_core::dhcp::record::DhcpLeaseRecord;
@@ -30,18 +30,13 @@ use types::annotations::{
     DHCP_LEASE, DSR, EGRESS, FORWARD_UPNP, LEASE_NAME, LOADBALANCER_IPS, PORT_MAPPINGS, VIP_HOST,
 };
 
-/// Announcers read this Lease to find nodes of older versions, which the shipped role allows only in their own namespace.
+/// Announcers read this Lease to find nodes of the original kube-vip, which the shipped role allows only in their own namespace.
 const GROUP: &str = "kube-system/group";
 
 /// The nodes that own addresses: kubeadm excludes n1 from load balancers.
 const WORKERS: [&str; 2] = ["n2", "n3"];
 /// Connections after which each worker has had one, in all but one of 500 million runs.
 const DSR_CONNECTIONS: usize = 30;
-
-/// The version that clusters are rolled from: the last one, or that in `UPGRADE_FROM`.
-fn version() -> String {
-    std::env::var("UPGRADE_FROM").unwrap_or_else(|_| released::LAST.to_owned())
-}
 
 /// A cluster that knows the images of both versions.
 struct Upgrade {
@@ -50,7 +45,7 @@ struct Upgrade {
 
 impl Upgrade {
     async fn prepare(cluster: Cluster) -> Result<Self> {
-        let folder = released::folder(&version()).await?;
+        let folder = released::folder(released::last()).await?;
         let images = ["kube-vip.tar", "kube-vip-cloud-provider.tar"].map(|file| folder.join(file));
         let [announcer, provider] = images.each_ref().map(|path| path.to_string_lossy());
         cluster.bed.script(&["load", &announcer, &provider]).await?;
@@ -108,9 +103,7 @@ impl AnnouncerManifest {
         merge(container, &json!({"readinessProbe": {"periodSeconds": 1}}));
         let variables = container["env"].as_array_mut().context("no variables")?;
         variables.push(json!({"name": "vip_hello_interval", "value": SLOW_HELLO_INTERVAL}));
-        if has_home_features() {
-            variables.push(json!({"name": "enable_upnp", "value": "true"}));
-        }
+        variables.push(json!({"name": "enable_upnp", "value": "true"}));
         Ok(manifest)
     }
 
@@ -131,10 +124,6 @@ fn today() -> PathBuf {
     root().join("manifests")
 }
 
-fn released() -> PathBuf {
-    root().join("tests/compatibility").join(version())
-}
-
 fn image_of(pod: &Pod) -> &str {
     let container = pod.spec.as_ref().and_then(|spec| spec.containers.first());
     container.and_then(|container| container.image.as_deref()).unwrap_or_default()
@@ -146,21 +135,6 @@ fn is_ready(pod: &Pod) -> bool {
         .into_iter()
         .flatten()
         .any(|condition| condition.type_ == "Ready" && condition.status == "True")
-}
-
-/// Direct server return and egress came with 0.3.0.
-fn has_dsr_and_egress() -> bool {
-    !["0.1.0", "0.2.0"].contains(&version().as_str())
-}
-
-/// Since 0.2.0 an address stays on its node while the pod there is replaced. With 0.1.0 it moves, or is removed and added again.
-fn keeps_addresses_through_restarts() -> bool {
-    version() != "0.1.0"
-}
-
-/// DHCP and port mapping came with 0.2.0.
-fn has_home_features() -> bool {
-    version() != "0.1.0"
 }
 
 /// A Service whose address is leased from the router, which also forwards its port.
@@ -274,13 +248,13 @@ impl Traffic {
     }
 }
 
-/// A Service of each kind that the released version knows.
+/// A Service of each kind.
 struct Services {
     lan: Lan,
     /// Those with addresses of the pool, and what they got at first.
     from_pool: Vec<(TestService, Vec<IpAddr>)>,
-    leased: Option<LeasedService>,
-    traffic: Option<Traffic>,
+    leased: LeasedService,
+    traffic: Traffic,
 }
 
 impl Services {
@@ -292,19 +266,13 @@ impl Services {
                 workspace.create(NewService::called(name).annotated(LEASE_NAME, GROUP)).await?,
             );
         }
-        let mut leased = None;
-        if has_home_features() {
-            leased = Some(LeasedService::create(workspace).await?);
-        }
-        let mut traffic = None;
-        if has_dsr_and_egress() {
-            let dsr = NewService::called("dsr").annotated(DSR, "true").with(&local_service());
-            let dsr = workspace.create(dsr).await?;
-            let egress =
-                workspace.create(NewService::called("egress").annotated(EGRESS, "true")).await?;
-            traffic = Some(Traffic::prepare(workspace, &dsr, &egress).await?);
-            all.extend([dsr, egress]);
-        }
+        let leased = LeasedService::create(workspace).await?;
+        let dsr = NewService::called("dsr").annotated(DSR, "true").with(&local_service());
+        let dsr = workspace.create(dsr).await?;
+        let egress =
+            workspace.create(NewService::called("egress").annotated(EGRESS, "true")).await?;
+        let traffic = Traffic::prepare(workspace, &dsr, &egress).await?;
+        all.extend([dsr, egress]);
         let mut from_pool = Vec::new();
         for service in all {
             let addresses = service.addresses_within(LATER).await?;
@@ -315,7 +283,7 @@ impl Services {
 
     fn addresses(&self) -> Vec<IpAddr> {
         let from_pool = self.from_pool.iter().flat_map(|(_, addresses)| addresses).copied();
-        from_pool.chain(self.leased.as_ref().map(|leased| leased.address)).collect()
+        from_pool.chain([self.leased.address]).collect()
     }
 
     /// Waits until each address is on one of `owners` alone, and all announcers hear each other and name that node.
@@ -366,12 +334,8 @@ impl Services {
     ) -> Result<Vec<AddressHistory>> {
         println!("{step}");
         self.settled(&WORKERS).await?;
-        if let Some(traffic) = &mut self.traffic {
-            traffic.check(&self.lan, step).await?;
-        }
-        if let Some(leased) = &self.leased {
-            leased.is_unchanged().await?;
-        }
+        self.traffic.check(&self.lan, step).await?;
+        self.leased.is_unchanged().await?;
         for (service, before) in &self.from_pool {
             let now = reported(&service.now().await?);
             ensure!(now == *before, "{} had {before:?}, and has {now:?}", service.name);
@@ -380,33 +344,31 @@ impl Services {
         histories.iter().for_each(|history| println!("  {history:?}"));
         for history in &histories {
             history.ensure_served(max_moves)?;
-            if keeps_addresses_through_restarts() {
-                history.ensure_always_held()?;
-            }
+            history.ensure_always_held()?;
         }
         Ok(histories)
     }
 }
 
-/// Returns the status of `node` if that hears all others. Its fields are read by the names that all versions print.
+/// Returns the status of `node` if that hears all others.
 async fn status_with_all_members(lan: &Lan, node: &str) -> Result<Value> {
     let status: Value = serde_json::from_str(&egress::page(lan, node, "/status").await?)?;
     let heard = items(&status, "members").filter(|member| member["silent"] == false);
     let heard: BTreeSet<_> = heard.filter_map(|member| member["node"].as_str()).collect();
     ensure!(heard.len() == NODES.len() - 1, "{node} hears {heard:?}");
-    ensure!(items(&status, "links").all(|link| link["settled"] == true), "{node} is starting");
+    ensure!(items(&status, "interfaces").all(|link| link["settled"] == true), "{node} is starting");
     Ok(status)
 }
 
 fn health_of_members(status: &Value) -> Vec<&Value> {
-    items(status, "members").map(|member| &member["standing"]).collect()
+    items(status, "members").map(|member| &member["health"]).collect()
 }
 
 /// Returns the owner of `address`, unless that is silent or provisional.
 fn owner_in(status: &Value, address: IpAddr) -> Option<&str> {
     let has_address =
         |group: &&Value| items(group, "addresses").any(|entry| entry["address"] == json!(address));
-    let group = items(status, "claims").find(has_address)?;
+    let group = items(status, "groups").find(has_address)?;
     if group["ownerSilent"] == true || group["epoch"] == 0 {
         return None;
     }
@@ -421,7 +383,7 @@ fn items<'a>(object: &'a Value, field: &str) -> impl Iterator<Item = &'a Value> 
 async fn announcer_upgrade_and_rollback_keep_addresses() -> Result<()> {
     let upgrade = Upgrade::prepare(Cluster::without_announcers().await?).await?;
     let cluster = &upgrade.cluster;
-    let old = AnnouncerManifest::for_rollout(&released())?;
+    let old = AnnouncerManifest::for_rollout(&released::recording())?;
     let new = AnnouncerManifest::for_rollout(&today())?;
     ensure!(old.image()? != new.image()?, "both versions have one image");
     let workspace = Workspace::empty(cluster, "versions").await?;
@@ -449,20 +411,17 @@ async fn announcer_upgrade_and_rollback_keep_addresses() -> Result<()> {
         }
     }
 
-    let max_moves = if keeps_addresses_through_restarts() { 0 } else { WORKERS.len() };
     for (manifest, step) in [(&new, "the upgrade"), (&old, "the rollback")] {
         let recorder = services.record().await?;
         upgrade.roll(manifest).await?;
-        services.check(step, recorder, max_moves).await?;
+        services.check(step, recorder, 0).await?;
     }
 
     // While server and router are there to be told.
-    if let Some(leased) = services.leased {
-        leased.service.delete().await?;
-        leased.router.await_open_ports(0).await?;
-        leased.server.logs(&["DHCPRELEASE"], 1).await?;
-    }
-    Ok(())
+    let leased = services.leased;
+    leased.service.delete().await?;
+    leased.router.await_open_ports(0).await?;
+    leased.server.logs(&["DHCPRELEASE"], 1).await
 }
 
 /// Everything that names an address of `service`, and what the provider has written beside.
@@ -482,7 +441,9 @@ async fn provider_upgrade_and_rollback_keep_addresses() -> Result<()> {
     let both = json!({"spec": {"ipFamilyPolicy": "RequireDualStack"}});
     let mut kept: Vec<(TestService, Value)> = Vec::new();
     let mut clients = EchoClients::default();
-    for (manifests, name) in [(today(), "first"), (released(), "second"), (today(), "third")] {
+    for (manifests, name) in
+        [(today(), "first"), (released::recording(), "second"), (today(), "third")]
+    {
         apply(&manifests.join("cloud-provider.yaml")).await?;
         cluster.await_cloud_provider().await?;
         // Whoever leads now gives this one an address that none of the others has.
@@ -494,8 +455,7 @@ async fn provider_upgrade_and_rollback_keep_addresses() -> Result<()> {
             wait::answer("the rules of kube-proxy", LATER, attempt).await?;
         }
         clients.open(&cluster.bed, CLIENT, &addresses, 1).await?;
-        for (earlier, before) in &mut kept {
-            released::expect_record(earlier, &mut before[0]).await?;
+        for (earlier, before) in &kept {
             let now = allocation(&earlier.now().await?);
             ensure!(now == *before, "{} had {before}, and has {now}", earlier.name);
             let others = earlier.addresses().await?;

@@ -1,9 +1,8 @@
 //! Where the network or a node cannot do it, connections work all the same, and an Event says why.
 
-use crate::dhcp::fixture::{succeeds, warns};
+use crate::dhcp::fixture::warns;
 use crate::dsr::fixture::{EVENT, Scene, VIPS};
 use anyhow::{Result, ensure};
-use tests::dsr::ensure_kept;
 use tests::e2e_hosts::{NODES, with_addresses};
 use tests::kernels::{TALOS, without};
 use tests::process::run;
@@ -56,65 +55,14 @@ async fn node_whose_kernel_lacks_a_feature_gets_no_share() -> Result<()> {
 }
 
 #[tokio::test]
-async fn owner_of_0_2_0_serves_alone_and_keeps_the_connections_of_others() -> Result<()> {
-    let mut scene = Scene::make().await?;
-    scene.segment.set_cordoned("n3", true).await?;
-    for node in ["n1", "n2"] {
-        scene.segment.start_announcer(node, &[])?;
-    }
-    scene.segment.program = Some(released::folder("0.2.0").await?.join("kube-vip"));
-    scene.segment.start_announcer("n3", &[])?;
-    let service = scene.expose(&VIPS).await?;
-    warns(&service, EVENT, "no DSR traffic for n3: no DSR hellos arrive").await?;
-    scene.await_shares(&["n1", "n2"], &["n1", "n2"]).await?;
-    let mut connections = scene.connect(&VIPS, &["n1", "n2"]).await?;
-    for (node, is_cordoned) in [("n3", false), ("n1", true), ("n2", true)] {
-        scene.segment.set_cordoned(node, is_cordoned).await?;
-    }
-    succeeds(
-        &scene.segment,
-        "n3",
-        "ip address | grep 198.18.0.100/ && ip address | grep fd98:18::100/",
-    )
-    .await?;
-    ensure_kept(&mut connections, "a move to a version without DSR").await?;
-    scene.connect(&VIPS, &["n3"]).await.map(drop)
-}
-
-async fn shares_with_node_of(version: &str) -> Result<()> {
+async fn node_of_the_last_release_needs_no_fallback() -> Result<()> {
     let mut scene = Scene::make().await?;
     for node in ["n1", "n2"] {
         scene.segment.start_announcer(node, &[])?;
     }
-    scene.segment.program = Some(released::folder(version).await?.join("kube-vip"));
+    scene.segment.program = Some(released::folder(released::last()).await?.join("kube-vip"));
     scene.segment.start_announcer("n3", &[])?;
     scene.expose(&VIPS).await?;
     scene.await_shares(&NODES, &NODES).await?;
     scene.connect(&VIPS, &NODES).await.map(drop)
-}
-
-#[tokio::test]
-async fn node_of_the_last_release_needs_no_fallback() -> Result<()> {
-    shares_with_node_of(released::LAST).await
-}
-
-#[tokio::test]
-async fn node_of_0_6_0_needs_no_fallback() -> Result<()> {
-    shares_with_node_of("0.6.0").await
-}
-
-#[tokio::test]
-async fn node_of_0_5_0_needs_no_fallback() -> Result<()> {
-    shares_with_node_of("0.5.0").await
-}
-
-#[tokio::test]
-async fn node_of_0_4_0_needs_no_fallback() -> Result<()> {
-    shares_with_node_of("0.4.0").await
-}
-
-/// Its DSR hellos lack the health of kube-proxy.
-#[tokio::test]
-async fn node_of_0_3_0_needs_no_fallback() -> Result<()> {
-    shares_with_node_of("0.3.0").await
 }

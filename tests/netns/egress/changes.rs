@@ -4,7 +4,7 @@ use crate::dhcp::fixture::{annotated, shell, succeeds};
 use crate::egress::fixture::{Scene, VIPS, annotation, node_ips};
 use anyhow::{Result, ensure};
 use serde_json::json;
-use tests::cluster::{SOON, merge};
+use tests::cluster::SOON;
 use tests::e2e_hosts::{NODES, ipv4, with_addresses};
 use tests::egress::ensure_kept;
 use tests::l2_cluster::api_uplink::Way;
@@ -185,48 +185,24 @@ async fn wrong_udp_entry_is_deleted_without_a_change_and_inherited_tables_are_re
     succeeds(&scene.segment, "n1", renewed).await.map(drop)
 }
 
-/// 0.2.0 knows no egress, and so may have the Service in another group.
-async fn upgrade_keeps_one_owner(policy: &str) -> Result<()> {
+/// A node of 0.8.0 puts such a Service into another group while it hears a hello without the flag E.
+#[tokio::test]
+async fn address_is_on_the_node_of_its_pod_beside_the_last_release() -> Result<()> {
     let mut scene = Scene::make().await?;
-    scene.segment.program = Some(released::folder("0.2.0").await?.join("kube-vip"));
-    scene.segment.start_announcers(&[])?;
-    let pods = scene.add_pods(&NODES).await?;
-    let mut change = annotated(&[("egress", "true")]);
-    merge(&mut change, &json!({"spec": {"externalTrafficPolicy": policy}}));
-    let service =
-        scene.segment.expose_with("mail", &VIPS, &NODES.map(str::to_owned), &change).await?;
-    scene.select("mail", &pods).await?;
-    let first = scene.owner(&NODES).await?;
-    scene.segment.program = None;
-    // This one has a group of its own in both versions. A node that has taken it would have taken any other by then.
-    let dedicated = json!({"spec": {"externalTrafficPolicy": "Local"}});
-    for (node, host) in NODES.into_iter().filter(|node| *node != first).zip(101..) {
-        scene.segment.announcer(node)?.signal("TERM").await?;
-        scene.segment.announcer(node)?.ended(SOON).await?;
-        scene.segment.expose_with(node, &[ipv4(host)], &[node.to_owned()], &dedicated).await?;
+    scene.segment.start_announcer("n1", &[])?;
+    scene.segment.program = Some(released::folder(released::last()).await?.join("kube-vip"));
+    for node in ["n2", "n3"] {
         scene.segment.start_announcer(node, &[])?;
-        succeeds(&scene.segment, node, &format!("ip address | grep 198.18.0.{host}/")).await?;
-        let log = scene.segment.announcer(node)?.lines();
-        ensure!(
-            !scene.segment.addresses(node).await?.contains(&VIPS[0]),
-            "{node} is a second owner: {log:#?}"
-        );
     }
-    assert_eq!(service.addresses().await?, VIPS);
-    scene.segment.announcer(first)?.signal("TERM").await?;
-    scene.segment.announcer(first)?.ended(SOON).await?;
-    scene.segment.start_announcer(first, &[])?;
-    scene.await_covered(&pods).await
-}
+    scene.segment.expose("web", &[ipv4(101)], scene.segment.nodes()).await?.addresses().await?;
+    // From now on the nodes hear each other.
+    scene.segment.settled().await?;
 
-#[tokio::test]
-async fn upgrade_from_0_2_0_with_policy_local_keeps_one_owner() -> Result<()> {
-    upgrade_keeps_one_owner("Local").await
-}
-
-#[tokio::test]
-async fn upgrade_from_0_2_0_with_policy_cluster_keeps_one_owner() -> Result<()> {
-    upgrade_keeps_one_owner("Cluster").await
+    let pods = scene.add_pods(&["n3"]).await?;
+    scene.expose("mail", &VIPS, &[], &pods).await?;
+    scene.await_covered(&pods).await?;
+    assert_eq!(scene.owner(&NODES).await?, "n3");
+    scene.segment.settled().await
 }
 
 #[tokio::test]

@@ -9,19 +9,17 @@ use serde_json::json;
 use tests::cluster::{LATER, wait};
 use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::BareSegment;
-use tests::released;
 
 /// Every fourth hello of each standby. That is a heavy loss, and makes no node seem silent.
 const LOSS: &str =
     "iifname p-n2 oifname p-n1 meta pkttype multicast meta l4proto udp numgen inc mod 4 0 drop
     iifname p-n3 oifname p-n1 meta pkttype multicast meta l4proto udp numgen inc mod 4 0 drop\n";
 
-/// Starts the owner n1 with the program of `segment`, and two standbys with today's.
+/// Starts the owner n1, and two standbys.
 async fn start_nodes(segment: &mut BareSegment) -> Result<()> {
     segment.expose("web", &[ipv4(100)], segment.nodes()).await?;
     for node in ["n1", "n2", "n3"] {
         segment.start_announcer(node, &[])?;
-        segment.program = None;
         await_owner(segment, ipv4(100), "n1").await?;
     }
     Ok(())
@@ -50,20 +48,6 @@ async fn ensure_loss_without_takeover(segment: &mut BareSegment) -> Result<()> {
     ensure!(members.iter().filter(|member| member.loss_percent >= 10).count() == 2, "{members:?}");
     ensure_no_takeover(segment, "n2")?;
     ensure_no_takeover(segment, "n3")
-}
-
-#[tokio::test]
-async fn loss_moves_nothing_from_an_owner_of_0_6_0() -> Result<()> {
-    let mut older = BareSegment::with_slow_hellos(3).await?;
-    older.program = Some(released::folder("0.6.0").await?.join("kube-vip"));
-    start_nodes(&mut older).await?;
-    // It begins earlier, so that owner would have handed over when today's reports its loss.
-    let _older_fault = older.drop_frames(LOSS).await?;
-    let mut segment = BareSegment::with_slow_hellos(3).await?;
-    start_nodes(&mut segment).await?;
-    let _fault = segment.drop_frames(LOSS).await?;
-    await_report(&segment).await?;
-    ensure_loss_without_takeover(&mut older).await
 }
 
 #[tokio::test]

@@ -106,7 +106,7 @@ async fn replace(segment: &mut BareSegment, node: &str, program: Option<PathBuf>
 #[tokio::test]
 async fn rollout_moves_nothing_and_leaves_one_owner_beside_the_last_release() -> Result<()> {
     let mut segment = segment_with_old_prefix(3).await?;
-    let old = released::folder(released::LAST).await?.join("kube-vip");
+    let old = released::folder(released::last()).await?.join("kube-vip");
     let (healthy, other) = (ipv4(100), ipv4(101));
     expose_local(&segment, "healthy", 100, &["n1", "n2", "n3"]).await?;
     segment.program = Some(old.clone());

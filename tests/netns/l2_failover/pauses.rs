@@ -24,13 +24,14 @@ pub(super) fn ensure_no_takeover(segment: &mut BareSegment, node: &str) -> Resul
     Ok(())
 }
 
-async fn pause_owner_beside(version: &str) -> Result<()> {
+#[tokio::test]
+async fn pause_of_the_owner_moves_nothing_also_beside_the_last_release() -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(3).await?;
     let _web = segment.expose("web", &VIPS, segment.nodes()).await?;
     segment.start_announcer("n1", &[])?;
     await_owner(&segment, VIPS[1], "n1").await?;
     segment.start_announcer("n2", &[])?;
-    segment.program = Some(released::folder(version).await?.join("kube-vip"));
+    segment.program = Some(released::folder(released::last()).await?.join("kube-vip"));
     segment.start_announcer("n3", &[])?;
     let mut clients = EchoClients::default();
     clients.open(&segment, CLIENT, &VIPS, 10).await?;
@@ -40,16 +41,6 @@ async fn pause_owner_beside(version: &str) -> Result<()> {
     clients.ensure_kept("a pause").await?;
     ensure_no_takeover(&mut segment, "n2")?;
     ensure_no_takeover(&mut segment, "n3")
-}
-
-#[tokio::test]
-async fn pause_of_the_owner_moves_nothing_also_beside_the_last_release() -> Result<()> {
-    pause_owner_beside(released::LAST).await
-}
-
-#[tokio::test]
-async fn pause_of_the_owner_moves_nothing_beside_0_6_0() -> Result<()> {
-    pause_owner_beside("0.6.0").await
 }
 
 /// Starts two healthy control planes, of which n1 is the owner.
@@ -129,12 +120,7 @@ async fn keep_idle_connection_through_a_pause(release: Option<&str>) -> Result<(
 #[tokio::test]
 async fn idle_connection_outlasts_a_paused_machine_also_beside_the_last_release() -> Result<()> {
     keep_idle_connection_through_a_pause(None).await?;
-    keep_idle_connection_through_a_pause(Some(released::LAST)).await
-}
-
-#[tokio::test]
-async fn idle_connection_outlasts_a_paused_machine_beside_0_6_0() -> Result<()> {
-    keep_idle_connection_through_a_pause(Some("0.6.0")).await
+    keep_idle_connection_through_a_pause(Some(released::last())).await
 }
 
 #[tokio::test]

@@ -104,7 +104,7 @@ impl Version {
     async fn program(self, name: &str) -> Result<PathBuf> {
         match self {
             Self::Today => binary(name),
-            Self::Released => Ok(released::folder(released::LAST).await?.join(name)),
+            Self::Released => Ok(released::folder(released::last()).await?.join(name)),
         }
     }
 }
@@ -115,7 +115,7 @@ impl Cluster {
         let (mut segment, tunnel) = super::pod_tunnel::segment_with_tunnel().await?;
         segment.wrapper = WRAPPER.map(Into::into).into();
         if options.version == Version::Released {
-            let manifests = root().join("tests/compatibility").join(released::LAST);
+            let manifests = released::recording();
             for file in ["announcer.yaml", "cloud-provider.yaml"] {
                 segment.api.apply(&manifests.join(file)).await?;
             }

@@ -41,11 +41,11 @@ async fn vip_follows_backends_and_fails_over_without_multicast() -> Result<()> {
     Ok(())
 }
 
-/// `max_moves` is the limit for the upgrade of the owner; that of a standby moves nothing.
-async fn upgrade_keeps_one_owner(version: &str, max_moves: usize) -> Result<()> {
+#[tokio::test]
+async fn upgrade_without_multicast_keeps_one_owner() -> Result<()> {
     let mut peers = Peers::with_slow_hellos(3).await?;
     let _filter = peers.lan.drop_ipv4_multicast().await?;
-    peers.program = released::folder(version).await?.join("kube-vip");
+    peers.program = released::folder(released::last()).await?.join("kube-vip");
     peers.start_all("")?;
     let mut owner = settled_owner(&peers, &[VIP]).await?;
     peers.program = binary("kube-vip")?;
@@ -54,7 +54,7 @@ async fn upgrade_keeps_one_owner(version: &str, max_moves: usize) -> Result<()> 
     let mut order: Vec<_> = ALL.into_iter().filter(|node| *node != owner).collect();
     order.insert(1, &first_owner);
     for node in order {
-        let max_moves = if node == owner { max_moves } else { 0 };
+        let max_moves = usize::from(node == owner);
         let recorder = AddressRecorder::start(&peers.lan, &[VIP]).await?;
         peers.replace(node).await?;
         owner = settled_owner(&peers, &[VIP]).await?;
@@ -64,35 +64,4 @@ async fn upgrade_keeps_one_owner(version: &str, max_moves: usize) -> Result<()> 
         }
     }
     Ok(())
-}
-
-#[tokio::test]
-async fn upgrade_without_multicast_keeps_one_owner() -> Result<()> {
-    upgrade_keeps_one_owner(released::LAST, 1).await
-}
-
-#[tokio::test]
-async fn upgrade_from_0_6_0_without_multicast_keeps_one_owner() -> Result<()> {
-    upgrade_keeps_one_owner("0.6.0", 1).await
-}
-
-#[tokio::test]
-async fn upgrade_from_0_5_0_without_multicast_keeps_one_owner() -> Result<()> {
-    upgrade_keeps_one_owner("0.5.0", 1).await
-}
-
-#[tokio::test]
-async fn upgrade_from_0_4_0_without_multicast_keeps_one_owner() -> Result<()> {
-    upgrade_keeps_one_owner("0.4.0", 1).await
-}
-
-#[tokio::test]
-async fn upgrade_from_0_3_0_without_multicast_keeps_one_owner() -> Result<()> {
-    upgrade_keeps_one_owner("0.3.0", 1).await
-}
-
-/// 0.2.0 sends no hellos by unicast, so both standbys may take what the owner has left, until the record decides.
-#[tokio::test]
-async fn upgrade_from_0_2_0_without_multicast_keeps_one_owner() -> Result<()> {
-    upgrade_keeps_one_owner("0.2.0", 2).await
 }

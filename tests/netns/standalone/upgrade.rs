@@ -58,8 +58,9 @@ async fn owner_last(peers: &Peers, vips: &[IpAddr]) -> Result<Vec<&'static str>>
     Ok(nodes)
 }
 
-async fn roll_with_static_addresses(version: &str) -> Result<()> {
-    let old = released::folder(version).await?.join("kube-vip");
+#[tokio::test]
+async fn static_addresses_survive_upgrade_and_rollback_with_key() -> Result<()> {
+    let old = released::folder(released::last()).await?.join("kube-vip");
     let mut peers = Peers::with_slow_hellos(3).await?;
     let _backend = serve(&peers.lan, "router", 8001, "a").await?;
     std::fs::write(peers.path("key"), "a secret that all peers of this test share\n")?;
@@ -83,8 +84,9 @@ async fn roll_with_static_addresses(version: &str) -> Result<()> {
     Ok(())
 }
 
-async fn roll_with_leased_address(version: &str) -> Result<()> {
-    let old = released::folder(version).await?.join("kube-vip");
+#[tokio::test]
+async fn leased_address_survives_upgrade_and_rollback() -> Result<()> {
+    let old = released::folder(released::last()).await?.join("kube-vip");
     let mut peers = Peers::with_slow_hellos(3).await?;
     let server = DhcpServer::dnsmasq(&peers.lan, 100..=120, "--no-ping").await?;
     peers.use_router_for_dns()?;
@@ -122,64 +124,4 @@ async fn roll_with_leased_address(version: &str) -> Result<()> {
         "{log}"
     );
     Ok(())
-}
-
-#[tokio::test]
-async fn static_addresses_survive_upgrade_and_rollback_with_key() -> Result<()> {
-    roll_with_static_addresses(released::LAST).await
-}
-
-#[tokio::test]
-async fn static_addresses_survive_upgrade_from_0_6_0_and_rollback_with_key() -> Result<()> {
-    roll_with_static_addresses("0.6.0").await
-}
-
-#[tokio::test]
-async fn static_addresses_survive_upgrade_from_0_5_0_and_rollback_with_key() -> Result<()> {
-    roll_with_static_addresses("0.5.0").await
-}
-
-#[tokio::test]
-async fn static_addresses_survive_upgrade_from_0_4_0_and_rollback_with_key() -> Result<()> {
-    roll_with_static_addresses("0.4.0").await
-}
-
-#[tokio::test]
-async fn static_addresses_survive_upgrade_from_0_3_0_and_rollback_with_key() -> Result<()> {
-    roll_with_static_addresses("0.3.0").await
-}
-
-#[tokio::test]
-async fn static_addresses_survive_upgrade_from_0_2_0_and_rollback_with_key() -> Result<()> {
-    roll_with_static_addresses("0.2.0").await
-}
-
-#[tokio::test]
-async fn leased_address_survives_upgrade_and_rollback() -> Result<()> {
-    roll_with_leased_address(released::LAST).await
-}
-
-#[tokio::test]
-async fn leased_address_survives_upgrade_from_0_6_0_and_rollback() -> Result<()> {
-    roll_with_leased_address("0.6.0").await
-}
-
-#[tokio::test]
-async fn leased_address_survives_upgrade_from_0_5_0_and_rollback() -> Result<()> {
-    roll_with_leased_address("0.5.0").await
-}
-
-#[tokio::test]
-async fn leased_address_survives_upgrade_from_0_4_0_and_rollback() -> Result<()> {
-    roll_with_leased_address("0.4.0").await
-}
-
-#[tokio::test]
-async fn leased_address_survives_upgrade_from_0_3_0_and_rollback() -> Result<()> {
-    roll_with_leased_address("0.3.0").await
-}
-
-#[tokio::test]
-async fn leased_address_survives_upgrade_from_0_2_0_and_rollback() -> Result<()> {
-    roll_with_leased_address("0.2.0").await
 }

@@ -154,7 +154,6 @@ impl TestService {
     pub async fn await_no_problem(&self, deadline: Duration) -> Result<()> {
         let is_ready = |now: &Service| {
             let mut conditions = now.status.as_ref()?.conditions.iter().flatten();
-            // Versions up to 0.4.0 write no condition.
             let is_unready = conditions.any(|condition| {
                 condition.type_ == types::ready::READY && condition.status != "True"
             });

@@ -6,7 +6,6 @@ use crate::lan::status_pages::{DEFAULT_STATUS_PORT, parse_status};
 use crate::wait::{self, SOON};
 use announcer_core::model::hello::Epoch;
 use anyhow::{Context, Result, bail, ensure};
-use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
@@ -68,12 +67,9 @@ impl Lan {
                 // In a cluster the port tells a static pod from a DaemonSet. Raft peers belong together whatever their ports are.
                 let port = status.raft.is_none().then_some(process.status_port);
                 let cluster = (process.kubeconfig, port, instance);
-                // The status of 0.1.0 has no list of Services.
-                if serde_json::from_str::<Value>(&page)?.get("services").is_some() {
-                    let names = service_names(&status);
-                    let first = known_services.entry(cluster.clone()).or_insert(names.clone());
-                    ensure!(*first == names, "{} knows other Services than the rest", status.node);
-                }
+                let names = service_names(&status);
+                let first = known_services.entry(cluster.clone()).or_insert(names.clone());
+                ensure!(*first == names, "{} knows other Services than the rest", status.node);
                 clusters.entry(cluster).or_default().push(status);
             }
             clusters.values().try_for_each(|statuses| check(statuses))

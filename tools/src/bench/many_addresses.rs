@@ -60,7 +60,7 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
         create_services(&segment, count, NODES).await?;
         let mut nodes = ["n1", "n2"];
         let this = announcer(&mut segment, None, count, &mut nodes).await?;
-        let program = released::folder(released::LAST).await?.join("kube-vip");
+        let program = released::folder(released::last()).await?.join("kube-vip");
         let last = announcer(&mut segment, Some(program), count, &mut nodes).await?;
         let mut all = vec![this, last];
         if [500, MOST].contains(&count) {
@@ -79,7 +79,7 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
         most.div_duration_f64(thousand)
     };
     let mut table =
-        Table::new("To take 10,000 addresses, against 1,000", &["this", released::LAST]);
+        Table::new("To take 10,000 addresses, against 1,000", &["this", released::last()]);
     let ratios = Vec::from_iter(most.iter().zip(thousand).map(ratio));
     table.bounded_line("processor time in user mode, times", Unit::Count, &ratios, 12.0);
     report.add(table);
@@ -111,7 +111,7 @@ pub(crate) async fn measure_steady(report: &mut Report) -> Result<()> {
 
 /// `hellos` is what the owner of one address takes at rest.
 fn table(count: u32, all: &[Figures], hellos: f64) -> Table {
-    let columns = ["this", released::LAST, "MetalLB"];
+    let columns = ["this", released::last(), "MetalLB"];
     let title = format!("The owner of {count} addresses");
     let mut table = Table::new(title, columns.get(..all.len()).unwrap_or_default());
     let of = |figure: fn(&Figures) -> f64| Vec::from_iter(all.iter().map(figure));

@@ -89,28 +89,22 @@ pub struct Hello {
     /// Sender of the hello.
     pub sender: Sender,
     /// Process start of the sender.
-    #[serde(rename = "boot")]
     pub process_start: BootId,
     /// Increases with each hello since the process start; [`Hello::multicast_sequence`] counts those to all members.
     pub sequence: u64,
     /// Maximum time until the next hello, in whole milliseconds; zero in the last one before shutdown.
     pub interval: Duration,
     /// Health of the node.
-    #[serde(rename = "standings")]
     pub health: NodeHealthByRole,
     /// The VIP groups for which the sender is a candidate.
-    #[serde(rename = "takes")]
     pub candidate_groups: CandidateGroups,
     /// Whether receivers have to respond.
-    #[serde(rename = "wish")]
     pub kind: HelloKind,
     /// All hardware addresses from which the sender answers ARP and NDP; at most 16.
     pub macs: Vec<MacAddress>,
     /// Senders from which hellos were received recently; at most 64.
-    #[serde(rename = "heard")]
     pub recent_senders: Vec<SenderId>,
     /// Number of VIP groups that the sender owns.
-    #[serde(rename = "owned")]
     pub owned_count: u32,
     /// Statements about VIP groups: recent changes first, then some of the owned groups, in turns.
     pub statements: Vec<Statement>,
@@ -195,13 +189,10 @@ impl CandidateGroups {
 pub enum HelloKind {
     /// Regular hello.
     #[default]
-    #[serde(rename = "Nothing")]
     Regular,
     /// Solicitation: receivers respond with a hello to the sender, unless their next hello to all will do.
-    #[serde(rename = "RollCall")]
     Solicit,
     /// Last hello before shutdown: the sender is to be removed from the members.
-    #[serde(rename = "Farewell")]
     Goodbye,
 }
 
@@ -209,12 +200,10 @@ pub enum HelloKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Statement {
     /// The VIP group.
-    #[serde(rename = "claim")]
     pub group: GroupId,
     /// Epoch of the state.
     pub epoch: Epoch,
     /// The state.
-    #[serde(rename = "says")]
     pub state: ReportedState,
 }
 
@@ -222,18 +211,14 @@ pub struct Statement {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ReportedState {
     /// Taken over; the addresses are being configured.
-    #[serde(rename = "Takes")]
     Acquiring,
     /// Owned.
-    #[serde(rename = "Owns")]
     Owned,
     /// Owned, with a request to this member to take over.
-    #[serde(rename = "Gives")]
     HandingOver(SenderId),
     /// Released, after it was owned by the sender.
     Released,
     /// Not owned; the sender only knows this epoch.
-    #[serde(rename = "Knows")]
     NotOwned,
 }
 
