@@ -95,8 +95,9 @@ async fn metrics_with_unowned_address(segment: &BareSegment) -> Result<String> {
 
 /// Has every claim owned for some reason: which of them it is depends on who starts first.
 fn without_causes(mut status: Value) -> Value {
+    // 0.8.0 has the groups under a second name.
     for list in ["groups", "claims"] {
-        for group in status[list].as_array_mut().into_iter().flatten() {
+        for group in status.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
             group["cause"] = json!("one of several");
         }
     }
@@ -159,7 +160,7 @@ async fn service_announcers_match_recording() -> Result<()> {
     segment.announcer("n1")?.kill().await?;
     wait::answer("everything at n2", LATER, || async {
         let status = told(&segment, "n2", "status").await?;
-        let claims = status["claims"].as_array().context("no claims")?;
+        let claims = status["groups"].as_array().context("no groups")?;
         let is_here = |address: &Value| address["here"] == true;
         let installed = |claim: &Value| {
             claim["addresses"].as_array().is_some_and(|addresses| addresses.iter().all(is_here))

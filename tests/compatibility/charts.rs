@@ -1,10 +1,9 @@
 //! Values with which the charts render without a cluster, as for Argo CD, and the objects that they
-//! make. `CHARTS` names the folder with the charts of the release to record.
+//! make.
 
-use crate::facts::Facts;
+use crate::facts::{Facts, sources};
 use anyhow::Result;
 use serde_json::Value;
-use std::path::PathBuf;
 use tests::local::root;
 use tests::process::{output, run};
 use tokio::process::Command;
@@ -59,12 +58,11 @@ fn add_object(facts: &mut Facts, source: &str, object: &Value) {
 }
 
 #[tokio::test]
-async fn chart_values_of_every_release_render() -> Result<()> {
+async fn chart_values_of_the_last_release_render() -> Result<()> {
     let mut build = Command::new(root().join("tools/program.sh"));
     build.arg("helm");
     let helm = output(build).await?;
-    let charts =
-        std::env::var_os("CHARTS").map_or_else(|| root().join("manifests/charts"), PathBuf::from);
+    let charts = sources().join("manifests/charts");
     let mut facts = Facts::about("charts");
     for (chart, all_values) in
         [("kube-vip", ANNOUNCER_VALUES), ("kube-vip-cloud-provider", PROVIDER_VALUES)]
@@ -95,7 +93,7 @@ async fn chart_values_of_every_release_render() -> Result<()> {
 /// Users patch these objects by name, to give them the labels that their Prometheus selects.
 #[test]
 fn objects_for_the_prometheus_operator_keep_their_names() -> Result<()> {
-    let text = std::fs::read_to_string(root().join("manifests/monitoring/operator.yaml"))?;
+    let text = std::fs::read_to_string(sources().join("manifests/monitoring/operator.yaml"))?;
     let mut facts = Facts::about("monitoring");
     for object in serde_saphyr::from_multiple::<Value>(&text)? {
         add_object(&mut facts, "operator.yaml", &object);

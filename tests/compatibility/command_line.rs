@@ -1,7 +1,7 @@
 //! What is typed: flags, variables, keys of files, the values that they take, what they are when nobody says anything, and the exit
 //! status; and the manifests that come of it.
 
-use crate::facts::{Facts, read, recording, recording_folder, versions};
+use crate::facts::{Facts, read, recording, sources, versions};
 use anyhow::{Context, Result, ensure};
 use futures::stream::{StreamExt, TryStreamExt, iter};
 use nix::sched::{CloneFlags, unshare};
@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 use tests::help::{entries, entries_under, listed_commands};
-use tests::local::{ScratchFile, program, root};
+use tests::local::{ScratchFile, program};
 use tests::process::{Ended, run};
 use tests::scratch::ScratchFolder;
 use tokio::time::timeout;
@@ -60,21 +60,14 @@ pub(crate) async fn facts_about(subject: &'static str) -> Result<Facts> {
     let mut facts = Facts::about(subject);
     let version = kube_vip(&["version"], &[]).await?.stdout;
     let version = version.trim().strip_prefix("kube-vip ").context("it says no version")?;
-    // The manifests that are kept here are of the version of this workspace, whichever programs are asked.
-    for version in [version, env!("CARGO_PKG_VERSION")] {
-        // Alone it may be a part of an address.
-        facts.replace(&format!("v{version}"), "v<version>");
-        facts.replace(&format!("\"{version}\""), "\"<version>\"");
-    }
+    // Alone it may be a part of an address.
+    facts.replace(&format!("v{version}"), "v<version>");
+    facts.replace(&format!("\"{version}\""), "\"<version>\"");
     Ok(facts)
 }
 
 /// Adds the flags, variables and defaults that a help text lists.
 pub(crate) fn add_help(facts: &mut Facts, command: &str, help: &str) {
-    if !help.contains("\nUsage:\n") {
-        add_help_in_columns(facts, command, help);
-        return;
-    }
     for entry in entries(help) {
         let mut named = None;
         for flag in entry.split(' ').take_while(|word| word.starts_with('-')) {
@@ -123,38 +116,6 @@ async fn add_commands(facts: &mut Facts) -> Result<()> {
         facts.add(format!("kube-vip-cloud-provider: name {name}"));
     }
     Ok(())
-}
-
-/// Reads the help of versions up to 0.3.0, to record them. It has columns: a command or flags, the variable, then a sentence
-/// that may end in `[default]`.
-fn add_help_in_columns(facts: &mut Facts, command: &str, help: &str) {
-    for line in help.lines().filter(|line| line.starts_with("  ")) {
-        let columns: Vec<_> =
-            line.split("  ").map(str::trim).filter(|column| !column.is_empty()).collect();
-        let [names @ .., sentence] = columns.as_slice() else { continue };
-        let mut named = "";
-        for name in names.iter().flat_map(|names| names.split(", ")) {
-            let kind = if name.starts_with('-') {
-                "flag"
-            } else if name.contains(' ') {
-                "command"
-            } else {
-                "name"
-            };
-            // `manifest pod|daemonset`: one more kind is no other command.
-            let (before, choices) = name.rsplit_once(' ').unwrap_or(("", name));
-            for choice in choices.split('|') {
-                facts.add(format!("{command}: {kind} {}", format!("{before} {choice}").trim()));
-            }
-            named = name;
-        }
-        let default = sentence.strip_suffix(']').and_then(|text| text.rsplit_once('['));
-        if let Some((_, default)) = default
-            && !default.contains(' ')
-        {
-            facts.add(format!("{command}: {named} is {default}"));
-        }
-    }
 }
 
 #[tokio::test]
@@ -260,12 +221,12 @@ const AROUND: [&[(&str, &str)]; 4] = [
     ],
 ];
 
-/// All names that were ever recorded; for a recording also those that the documentation lists in tables of settings.
+/// All names that are recorded; for a recording also those that the documentation lists in tables of settings.
 fn names() -> Result<BTreeSet<(Place, String)>> {
     let mut names = BTreeSet::new();
     if recording() {
-        let pages =
-            ["kube-vip.md", "standalone.md"].map(|name| root().join("docs/reference").join(name));
+        let pages = ["kube-vip.md", "standalone.md"]
+            .map(|name| sources().join("docs/reference").join(name));
         let page = pages.iter().map(fs::read_to_string).collect::<Result<String, _>>()?;
         let beginnings = ["| variable `", "| flag `", "| key `"];
         let rows = page.lines().filter(|line| beginnings.iter().any(|it| line.starts_with(it)));
@@ -658,7 +619,7 @@ async fn manifest_objects_match_recording() -> Result<()> {
         }
         own.lines().for_each(|line| facts.add(format!("{typed}: {line}")));
     }
-    let manifests = recording_folder().unwrap_or_else(|| root().join("manifests"));
+    let manifests = sources().join("manifests");
     for file in ["cloud-provider.yaml", "announcer.yaml"] {
         for object in parts(&fs::read_to_string(manifests.join(file))?)? {
             add_object(&mut facts, &object);

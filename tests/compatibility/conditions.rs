@@ -155,7 +155,7 @@ fn recorded_conditions_are_understood_and_written_back_alike() -> Result<()> {
     if recording() {
         return Ok(());
     }
-    for (file, path) in files("conditions.json")? {
+    for (file, path) in [files("conditions.json")?, files("subnet-conditions.json")?].concat() {
         let stored: BTreeMap<String, Vec<Value>> = serde_json::from_value(read_json(&path)?)?;
         for (name, list) in stored {
             let parsed = StatusConditions::parse(list.clone()).context("no condition")?;

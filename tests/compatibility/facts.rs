@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tests::local::root;
 
-/// Differences that are wanted: `VERSION/SUBJECT FACT`, and below it, indented, the reason.
+/// Differences that are wanted; its first lines explain the format.
 const DIFFERENCES: &str = "differences.txt";
 
 /// Labels of metrics whose values people select by.
@@ -110,24 +110,25 @@ impl Facts {
             let lines: String = self.lines.iter().map(|line| format!("{line}\n")).collect();
             return write(&format!("{}.txt", self.subject), &lines);
         }
-        let wanted = differences()?;
+        let mut wanted = differences()?;
+        wanted.retain(|difference| difference.subject == self.subject);
         let mut faults = Vec::new();
         let mut known = BTreeSet::new();
         for version in versions()? {
             let recorded = read(&version, self.subject)?;
-            let name = format!("{version}/{}", self.subject);
-            known.extend(recorded.iter().cloned());
-            let wanted: BTreeSet<_> =
-                wanted.iter().filter(|(of, _)| *of == name).map(|(_, fact)| fact.clone()).collect();
-            let missing: BTreeSet<_> = recorded.difference(&self.lines).cloned().collect();
-            let lost = missing.difference(&wanted);
-            faults.extend(lost.map(|fact| format!("{name} is not so any more: {fact}")));
-            let stale = wanted.difference(&missing);
-            faults.extend(
-                stale.map(|fact| format!("{DIFFERENCES}: {name} has no such difference: {fact}")),
-            );
+            for fact in recorded.difference(&self.lines) {
+                if !wanted.iter().any(|difference| difference.covers(fact)) {
+                    faults.push(format!("{version}/{} is not so any more: {fact}", self.subject));
+                }
+            }
+            known.extend(recorded);
         }
         ensure!(!known.is_empty(), "nothing is recorded of {}", self.subject);
+        for difference in wanted {
+            if !known.difference(&self.lines).any(|fact| difference.covers(fact)) {
+                faults.push(format!("{DIFFERENCES}: there is no {difference:?}"));
+            }
+        }
         // What has another name now is among them.
         let new: Vec<_> = self.lines.difference(&known).map(String::as_str).collect();
         ensure!(faults.is_empty(), "{}\n\nnew:\n{}", faults.join("\n"), new.join("\n"));
@@ -149,8 +150,13 @@ pub(crate) fn recording() -> bool {
     std::env::var_os(RECORD).is_some()
 }
 
+/// The top folder of the manifests and pages to look at: those of the release that is being recorded, or else today's.
+pub(crate) fn sources() -> PathBuf {
+    std::env::var_os("RELEASE_SOURCES").map_or_else(root, PathBuf::from)
+}
+
 /// The folder of the version that is being recorded.
-pub(crate) fn recording_folder() -> Option<PathBuf> {
+fn recording_folder() -> Option<PathBuf> {
     std::env::var_os(RECORD).map(|version| recordings().join(version))
 }
 
@@ -183,7 +189,7 @@ pub(crate) fn read_json(path: &Path) -> Result<Value> {
     Ok(serde_json::from_str(&text(path)?)?)
 }
 
-/// Where the recordings are: a folder for each version.
+/// Where the recordings are: a folder for each version. Of all but the last it has only the stored data.
 fn recordings() -> PathBuf {
     root().join("tests/compatibility")
 }
@@ -211,33 +217,31 @@ fn text(path: &Path) -> Result<String> {
     fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
-fn facts_of_all_versions(subject: &str, beginning: &str) -> Result<Vec<(String, String)>> {
-    let mut found = Vec::new();
-    for version in versions()? {
-        let facts = read(&version, subject)?.into_iter().filter(|fact| fact.starts_with(beginning));
-        found.extend(facts.map(|fact| (format!("{version}/{subject}"), fact)));
-    }
-    ensure!(!found.is_empty(), "{DIFFERENCES}: no version had {beginning:?}");
-    Ok(found)
+/// Facts that are no more, on purpose.
+#[derive(Debug)]
+struct Difference {
+    subject: String,
+    /// What these facts contain.
+    text: String,
 }
 
-/// The wanted differences: what they are of, and the fact that is no more.
-fn differences() -> Result<Vec<(String, String)>> {
+impl Difference {
+    fn covers(&self, fact: &str) -> bool {
+        fact.contains(&self.text)
+    }
+}
+
+fn differences() -> Result<Vec<Difference>> {
     let text = text(&recordings().join(DIFFERENCES))?;
-    let mut lines =
-        text.lines().filter(|line| !line.starts_with('#') && !line.is_empty()).peekable();
     let mut found = Vec::new();
-    while let Some(line) = lines.next() {
-        let (name, fact) =
-            line.split_once(' ').with_context(|| format!("{DIFFERENCES}: {line:?}"))?;
-        let reason = lines.next_if(|next| next.starts_with(' '));
-        ensure!(reason.is_some(), "{DIFFERENCES}: no reason below {line:?}");
-        while lines.next_if(|next| next.starts_with(' ')).is_some() {}
-        match (name.strip_prefix("*/"), fact.strip_suffix('*')) {
-            (Some(subject), Some(beginning)) => {
-                found.extend(facts_of_all_versions(subject, beginning)?)
-            }
-            _ => found.push((name.to_owned(), fact.to_owned())),
+    for paragraph in text.trim_end().split("\n\n").filter(|paragraph| !paragraph.starts_with('#')) {
+        let (lines, _reason) = paragraph
+            .split_once("\n ")
+            .with_context(|| format!("{DIFFERENCES}: no reason below {paragraph:?}"))?;
+        for line in lines.lines() {
+            let (subject, text) =
+                line.split_once(' ').with_context(|| format!("{DIFFERENCES}: {line:?}"))?;
+            found.push(Difference { subject: subject.to_owned(), text: text.to_owned() });
         }
     }
     Ok(found)
@@ -245,13 +249,16 @@ fn differences() -> Result<Vec<(String, String)>> {
 
 #[test]
 fn intended_differences_refer_to_recordings() -> Result<()> {
-    for (name, fact) in differences()? {
-        let (version, subject) =
-            name.split_once('/').with_context(|| format!("{name}: no subject"))?;
-        ensure!(
-            read(version, subject)?.contains(&fact),
-            "{DIFFERENCES}: {name} never had {fact:?}"
-        );
+    if recording() {
+        return Ok(());
+    }
+    for difference in differences()? {
+        let mut is_recorded = false;
+        for version in versions()? {
+            let facts = read(&version, &difference.subject)?;
+            is_recorded |= facts.iter().any(|fact| difference.covers(fact));
+        }
+        ensure!(is_recorded, "{DIFFERENCES}: no recording has the facts of {difference:?}");
     }
     Ok(())
 }

@@ -178,7 +178,7 @@ pub(crate) async fn page(lan: &Lan, node: &str, path: &str) -> Result<String> {
 async fn owns(lan: &Lan, node: &str, on_link: bool) -> Result<Value> {
     wait::answer(&format!("the address at {node}"), LATER, || async {
         let status = told(lan, node, "status").await?;
-        let claim = &status["claims"][0];
+        let claim = &status["groups"][0];
         let mut addresses = claim["addresses"].as_array().into_iter().flatten();
         let placed = addresses.all(|address| address["here"] == on_link);
         ensure!(claim["ours"] == true && placed, "{status}");

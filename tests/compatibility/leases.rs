@@ -35,9 +35,9 @@ async fn epochs(segment: &BareSegment, node: &str, count: usize) -> Result<BTree
     wait::answer(&format!("{count} claims of {node}"), LATER, || async {
         let status = told(segment, node, "status").await?;
         let ours =
-            status["claims"].as_array().into_iter().flatten().filter(|claim| claim["ours"] == true);
+            status["groups"].as_array().into_iter().flatten().filter(|claim| claim["ours"] == true);
         let epoch = |claim: &Value| {
-            Some((without_cluster(claim["claim"].as_str()?).to_owned(), claim["epoch"].as_u64()?))
+            Some((without_cluster(claim["group"].as_str()?).to_owned(), claim["epoch"].as_u64()?))
         };
         let epochs: BTreeMap<_, _> = ours.filter_map(epoch).collect();
         ensure!(epochs.len() >= count, "{status}");

@@ -1,6 +1,6 @@
 //! Compatibility with released versions: names of flags, variables, keys, objects, metrics, JSON fields, nftables tables and so on,
 //! one fact a line in `tests/compatibility/VERSION/SUBJECT.txt`. Needs the programs (`KUBE_VIP_BIN_DIR`), root, BIRD, dnsmasq,
-//! miniupnpd, etcd and kube-apiserver.
+//! miniupnpd, etcd and kube-apiserver. Of a release before the last, only the stored data is left.
 //!
 //! ```text
 //!   facts.rs          facts about one subject: recorded, or compared with every recording
@@ -18,6 +18,7 @@
 //!   pool_announcements.rs  group names, subnet Leases, routing to a gateway, and passwords of peers
 //!   lost_nodes.rs     the tables for a lost node, and the annotation that opts out
 //!   conditions.rs     the conditions of Services, pools with the addresses of nodes, and the ports of the control plane
+//!   subnet_conditions.rs  the conditions for addresses outside the pools, and for subnets that are missing or deprecated
 //!   allocation_records.rs  each part of the annotation kube-vip.io/allocation
 //!   plugin.rs         flags, JSON and exit statuses of kubectl vip, on the test cluster
 //!   routed_node.rs    /summary, loop tables, host routes, BGP timers, Leases of a node, router-config and cleanup
@@ -29,7 +30,7 @@
 //!   reference.rs      all documented metrics, annotations and reasons of Events
 //! ```
 //!
-//! With `RECORD=VERSION` the tests record the programs instead (docs/development/testing.md).
+//! Under `tests/record-release.sh` the tests record the programs instead (docs/development/testing.md).
 
 #![allow(
     clippy::expect_used,
@@ -67,3 +68,4 @@ mod raft;
 mod reference;
 mod routed_node;
 mod shared_addresses;
+mod subnet_conditions;

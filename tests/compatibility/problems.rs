@@ -77,9 +77,9 @@ async fn condition_for_a_missing_right_matches_recording() -> Result<()> {
     facts.settle()
 }
 
-/// The plugin reads the kinds from nodes of any version, and takes one that it does not know for that of a later version.
+/// The plugin reads the kinds from nodes of the last release, too, and takes one that it does not know for that of a later version.
 #[test]
-fn kinds_of_problems_of_0_7_0_are_understood() -> Result<()> {
+fn released_kinds_of_problems_are_understood() -> Result<()> {
     let names = "failedCheck packetLoss bgpPeer cloudAssignment firewall loadBalancer dsr dsrExcluded egress lostBackends notAnnounced";
     for name in names.split(' ') {
         let kind: ProblemKind = serde_json::from_value(json!(name))?;

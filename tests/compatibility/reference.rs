@@ -1,13 +1,11 @@
-//! Names that no lab of this folder brings out, such as the metrics of faults. They are read from the tables of the reference, so
-//! a release is recorded before these change.
+//! Names that no lab of this folder brings out, such as the metrics of faults. They are read from the tables of the reference.
 
-use crate::facts::Facts;
+use crate::facts::{Facts, sources};
 use anyhow::Result;
-use tests::local::root;
 
 /// Returns the cells of each row that begins with a name, in the tables of a page.
 fn rows(page: &str) -> Result<Vec<Vec<String>>> {
-    let text = std::fs::read_to_string(root().join("docs/reference").join(page))?;
+    let text = std::fs::read_to_string(sources().join("docs/reference").join(page))?;
     let cells = |row: &str| row.split('|').skip(1).map(|cell| cell.trim().to_owned()).collect();
     Ok(text.lines().filter(|line| line.starts_with("| `")).map(cells).collect())
 }
@@ -25,9 +23,10 @@ fn documented_metrics_annotations_and_events_match_recording() -> Result<()> {
         facts.add(format!("{metric} is a {}", row[1]));
         facts.extend(names(&row[2]).map(|label| format!("{metric} has {label}")));
     }
-    // The recordings name the page that had the Events, too.
-    for row in [rows("annotations.md")?, rows("events.md")?].concat() {
-        facts.extend(names(&row[0]).map(|name| format!("annotations.md has {name}")));
+    for page in ["annotations.md", "events.md"] {
+        for row in rows(page)? {
+            facts.extend(names(&row[0]).map(|name| format!("{page} has {name}")));
+        }
     }
     facts.settle()
 }

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_of_released_versions_round_trip() {
+    fn messages_of_the_last_release_round_trip() {
         let versions =
             std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/compatibility"));
         let paths = versions.unwrap().map(|version| version.unwrap().path().join("raft.json"));
