@@ -69,5 +69,6 @@ async fn recorded_hellos_have_each_access_flag() -> Result<()> {
     for (name, has_flag) in WITH_ETCD.into_iter().chain([WITHOUT_ETCD]) {
         ensure!(hellos.iter().any(|hello| has_flag(hello.health)), "no hello has {name}");
     }
+    ensure!(hellos.iter().any(|hello| hello.fence_yields), "no hello has the flag F");
     Ok(())
 }

@@ -22,7 +22,6 @@
 //!   allocation_records.rs  each part of the annotation kube-vip.io/allocation
 //!   plugin.rs         flags, JSON and exit statuses of kubectl vip, on the test cluster
 //!   routed_node.rs    /summary, loop tables, host routes, BGP timers, Leases of a node, router-config and cleanup
-//!   packet_loss.rs    the lossy nodes of hellos
 //!   problems.rs       the problems in the JSON of status and doctor, and the condition for a missing right
 //!   paused_owner.rs   the nftables set with which a successor holds resets back for a silent owner
 //!   charts.rs         values of the charts that render without a cluster, and the names of their objects
@@ -58,7 +57,6 @@ mod leases;
 mod lost_nodes;
 mod named_pools;
 mod objects;
-mod packet_loss;
 mod paused_owner;
 mod peers;
 mod plugin;

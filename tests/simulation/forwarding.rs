@@ -168,7 +168,6 @@ pub(crate) fn plain_hello(
         candidacies: Vec::new(),
         knows_egress: false,
         fence_yields: false,
-        lossy_nodes: Vec::new(),
     }
 }
 

@@ -212,7 +212,6 @@ mod tests {
             candidacies: Vec::new(),
             knows_egress: false,
             fence_yields: false,
-            lossy_nodes: Vec::new(),
         }
     }
 

@@ -263,7 +263,6 @@ fn sent_hello(to: MacAddress, owner: bool) -> Vec<u8> {
         candidacies: Vec::new(),
         knows_egress: false,
         fence_yields: false,
-        lossy_nodes: Vec::new(),
     };
     let ip = Ipv4Addr::UNSPECIFIED;
     HelloFrame {

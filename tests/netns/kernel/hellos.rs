@@ -59,7 +59,6 @@ fn hello(sequence: u64) -> Hello {
         candidacies: Vec::new(),
         knows_egress: false,
         fence_yields: false,
-        lossy_nodes: Vec::new(),
     }
 }
 

@@ -152,7 +152,6 @@ impl Owner {
             candidacies: Vec::new(),
             knows_egress: true,
             fence_yields: true,
-            lossy_nodes: Vec::new(),
         };
         let headers = HelloFrame {
             destination_mac: MULTICAST_MAC,

@@ -52,29 +52,6 @@ impl fmt::Display for Sender {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SenderId(pub u64);
 
-/// Hash of the name of a node. All processes on the node share it, as they share its cable.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct NodeHash(pub [u8; 4]);
-
-impl From<&NodeName> for NodeHash {
-    fn from(node: &NodeName) -> Self {
-        let [_, _, _, _, low @ ..] = hash64(node.0.as_bytes()).to_be_bytes();
-        Self(low)
-    }
-}
-
-/// A node whose hellos do not all arrive.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LossyNode {
-    /// The node.
-    pub node: NodeHash,
-    /// So many are lost that clients would notice.
-    pub is_heavy: bool,
-}
-
-/// Limit of [`Hello::lossy_nodes`].
-pub const MAX_LOSSY_NODES: usize = 3;
-
 /// Random number chosen at process start. Distinguishes restarts of a sender, and two senders with the same
 /// name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -123,9 +100,6 @@ pub struct Hello {
     pub knows_egress: bool,
     /// While its process is silent, its kernel stops answering when another host is heard with one of its addresses.
     pub fence_yields: bool,
-    /// Nodes of whose hellos a sender of 0.6.0 has lost some; at most [`MAX_LOSSY_NODES`]. Only that version reads them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub lossy_nodes: Vec<LossyNode>,
 }
 
 /// What a peer says of itself for one VIP group.

@@ -75,7 +75,6 @@ fn hello(former: &[&str]) -> Hello {
         candidacies: Vec::new(),
         knows_egress: false,
         fence_yields: false,
-        lossy_nodes: Vec::new(),
     }
 }
 

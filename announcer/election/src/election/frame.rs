@@ -44,8 +44,6 @@
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
 //! |  Type (2)     |    Length     |  Candidacies, if any ...
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-//! |  Type (3)     |    Length     |  Lossy nodes, if any ...
-//! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
 //! |  Fields of later versions ...
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
 //! |  HMAC-SHA256 over all before it, 32 bytes, if S is set        |
@@ -57,12 +55,12 @@
 //! ```
 //!
 //! A later version may only append to a statement or to the message, or assign a meaning to an unused number; older
-//! versions skip what they do not know. An incompatible format would have another magic.
+//! versions skip what they do not know. An incompatible format would have another magic. The type 3 is reserved: nodes of
+//! 0.8.0 send a field with it, which nobody acts on.
 
 mod candidacies;
 mod forwarding;
 pub mod headers;
-mod lossy_nodes;
 
 use crate::model::hello::{
     BootId, CandidateGroups, Epoch, GroupId, Hello, HelloKind, ReportedState, STATEMENTS_PER_HELLO,
@@ -204,8 +202,6 @@ pub fn decode(octets: &[u8], key: Option<&HelloKey>) -> Result<Hello, DecodeHell
         .and_then(|mut value| forwarding::decode(&mut value).ok());
     let listed =
         reader.take_field(candidacies::TYPE).map(|mut value| candidacies::decode(&mut value));
-    let lossy =
-        reader.take_field(lossy_nodes::TYPE).map(|mut value| lossy_nodes::decode(&mut value));
     Ok(Hello {
         sender: Sender { node: NodeName(node), instance },
         process_start: boot,
@@ -223,7 +219,6 @@ pub fn decode(octets: &[u8], key: Option<&HelloKey>) -> Result<Hello, DecodeHell
         candidacies: listed.unwrap_or_default(),
         knows_egress: flags & EGRESS_FLAG != 0,
         fence_yields: flags & FENCE_FLAG != 0,
-        lossy_nodes: lossy.unwrap_or_default(),
     })
 }
 
@@ -365,7 +360,6 @@ pub fn encode(hello: &Hello, key: Option<&HelloKey>) -> Result<Vec<u8>, EncodeHe
     let statements = hello.statements.get(..STATEMENTS_PER_HELLO).unwrap_or(&hello.statements);
     let mut fields = hello.forwarding.as_deref().map(forwarding::encode).unwrap_or_default();
     fields.extend(candidacies::encode(&hello.candidacies));
-    fields.extend(lossy_nodes::encode(&hello.lossy_nodes));
     let other_lengths =
         [node.len(), instance.len(), macs.len() * 6, statements.len() * 25, fields.len()];
     let recent_senders = hello

@@ -8,8 +8,7 @@ use crate::election::members::Member;
 use crate::election::timers::Timer;
 use crate::election::{ElectionEvent, HelloElection, Output, ReleaseReason};
 use crate::model::hello::{
-    Epoch, GroupId, Hello, HelloKind, LossyNode, ReportedState, STATEMENTS_PER_HELLO, SenderId,
-    Statement,
+    Epoch, GroupId, Hello, HelloKind, ReportedState, STATEMENTS_PER_HELLO, SenderId, Statement,
 };
 use crate::model::lifetime::UNFENCED_LIFETIME;
 use crate::model::segment_size::is_large_segment;
@@ -180,11 +179,6 @@ impl HelloElection {
             candidacies: self.candidacies(),
             knows_egress: true,
             fence_yields: !self.installed.unfenced && !self.installed.must_hand_over,
-            // A node of 0.6.0 hands over for a loss only if most members name no other node here.
-            lossy_nodes: vec![LossyNode {
-                node: (&self.options.sender.node).into(),
-                is_heavy: false,
-            }],
             answer_time: Some(if self.is_restarting(now) {
                 RESTART_TIME
             } else if self.installed.unfenced {

@@ -59,7 +59,6 @@ fn forged_hello(
         candidacies: Vec::new(),
         knows_egress: false,
         fence_yields: false,
-        lossy_nodes: Vec::new(),
     }
 }
 

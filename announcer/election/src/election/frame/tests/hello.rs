@@ -3,7 +3,6 @@ use crate::model::hello::{
     BootId, CandidateGroups, Epoch, GroupId, Hello, HelloKind, ReportedState, STATEMENTS_PER_HELLO,
     Sender, SenderId, Statement,
 };
-use crate::model::hello::{LossyNode, NodeHash};
 use proptest::prelude::*;
 use std::time::Duration;
 use types::address::MacAddress;
@@ -65,7 +64,6 @@ fn hello() -> Hello {
         candidacies: Vec::new(),
         knows_egress: false,
         fence_yields: false,
-        lossy_nodes: Vec::new(),
     }
 }
 
@@ -343,13 +341,6 @@ fn any_hello() -> impl Strategy<Value = Hello> {
                 candidacies: Vec::new(),
                 knows_egress: false,
                 fence_yields: false,
-                lossy_nodes: vec![
-                    LossyNode {
-                        node: NodeHash(owned.to_be_bytes()),
-                        is_heavy: standing < 128
-                    };
-                    usize::from(standing % 4)
-                ],
             }
         },
     )
