@@ -79,12 +79,6 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
             Event::Cluster(ClusterEvent::HeardNodesChanged(heard.interfaces_by_node.clone()))
         }),
     );
-    daemon.spawn(
-        "versions of nodes",
-        context.report_changes(context.heard.subscribe(), |heard| {
-            Event::Cluster(ClusterEvent::NodeWithoutEgressHeard(heard.has_member_without_egress))
-        }),
-    );
     let labels_rx = daemon.watch_plan_part(|plan, _| plan.label_changes.clone());
     let labeler =
         run_node_labeler(client.clone(), context.recorder.clone(), config.node.clone(), labels_rx);

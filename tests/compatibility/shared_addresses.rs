@@ -273,7 +273,6 @@ async fn dsr_egress_and_conditions_match_recording() -> Result<()> {
         add_reports(&mut facts, &segment, node).await?;
     }
     let hello = datagrams.hellos()?.pop().context("no hello")?;
-    facts.add(format!("hellos have the flag for egress: {}", hello.knows_egress));
     let default_group = hello.candidate_groups.services.context("no default group")?;
     replace_ids(&mut facts, default_group.0, &[(&web.uid, DSR_VIP), (&sticky.uid, AFFINITY_VIP)]);
     add_messages(&mut facts, &datagrams).await?;

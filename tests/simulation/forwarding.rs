@@ -166,7 +166,6 @@ pub(crate) fn plain_hello(
         answer_time: None,
         forwarding: None,
         candidacies: Vec::new(),
-        knows_egress: false,
         fence_yields: false,
     }
 }

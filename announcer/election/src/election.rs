@@ -575,7 +575,6 @@ pub enum Input {
 
 /// Action requested by the election. Owned groups are no output but a set: [`HelloElection::ownership`].
 #[derive(Debug, PartialEq, Eq)]
-#[expect(clippy::large_enum_variant, reason = "most outputs are hellos")]
 pub enum Output {
     /// Send this hello.
     SendHello {

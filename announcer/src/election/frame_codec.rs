@@ -210,7 +210,6 @@ mod tests {
             forwarding: None,
             answer_time: None,
             candidacies: Vec::new(),
-            knows_egress: false,
             fence_yields: false,
         }
     }

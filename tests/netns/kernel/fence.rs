@@ -261,7 +261,6 @@ fn sent_hello(to: MacAddress, owner: bool) -> Vec<u8> {
         forwarding: None,
         answer_time: None,
         candidacies: Vec::new(),
-        knows_egress: false,
         fence_yields: false,
     };
     let ip = Ipv4Addr::UNSPECIFIED;

@@ -150,7 +150,6 @@ impl Owner {
             answer_time: Some(FENCE_TIME),
             forwarding: None,
             candidacies: Vec::new(),
-            knows_egress: true,
             fence_yields: true,
         };
         let headers = HelloFrame {

@@ -29,8 +29,6 @@ pub struct HeardMembers {
     pub nodes_without_session: BTreeSet<NodeName>,
     /// Where `nodes` are heard. [`Self::merge`] sets it, because an election does not know the name of its interface.
     pub interfaces_by_node: HeardNodes,
-    /// A member that announces them does not know egress. Also a silent one: its kernel may answer while it restarts.
-    pub has_member_without_egress: bool,
     /// Enough members are heard that hellos decide about every group, whichever node fails.
     pub has_witnesses: bool,
     /// Number of times that a host without hellos answered for an address of ours: it may be a legacy kube-vip node.
@@ -62,7 +60,6 @@ impl HeardMembers {
             merged.running_nodes.extend(heard.running_nodes.iter().cloned());
             merged.confirmed_nodes.extend(heard.confirmed_nodes.iter().cloned());
             merged.nodes_without_session.extend(heard.nodes_without_session.iter().cloned());
-            merged.has_member_without_egress |= heard.has_member_without_egress;
             merged.restarting_owners.extend(heard.restarting_owners.clone());
             merged.address_conflicts += heard.address_conflicts;
             merged.lossy_nodes.extend(heard.lossy_nodes.iter().cloned());

@@ -95,9 +95,6 @@ pub struct Hello {
     /// Outside a cluster, the groups that the sender is a candidate for; empty if `candidate_groups` and `health` say all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub candidacies: Vec<Candidacy>,
-    /// The sender gives Services with egress a group of their own. Versions up to 0.2.0 do not.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub knows_egress: bool,
     /// While its process is silent, its kernel stops answering when another host is heard with one of its addresses.
     pub fence_yields: bool,
 }

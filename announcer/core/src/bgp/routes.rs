@@ -218,8 +218,8 @@ fn add_routes(
     let pool = eligible.announcement().pool.as_deref();
     let annotations = eligible.service.options.bgp_attributes.as_deref();
     // With egress, only the owner of the address knows which pod a reply packet is for.
-    let is_bound_to_nodes = eligible.service.traffic_policy == TrafficPolicy::Local
-        || state.cluster.places_for_egress(eligible.service);
+    let is_bound_to_nodes =
+        eligible.service.traffic_policy == TrafficPolicy::Local || eligible.service.wants_egress();
     for vip in eligible.own_vips() {
         let prefix = advertised_prefix(vip, pool, recipients, config);
         let is_aggregated = prefix != IpNet::from(vip.ip());

@@ -5,9 +5,7 @@ use crate::egress::record::{self, Record};
 use crate::egress::report::NodeReport;
 use crate::model::affected::{Affected, changed_keys};
 use crate::model::config::Config;
-use crate::model::eligible_service::{
-    AnnotationChanges, Contribution, EligibleService, GroupIdentity,
-};
+use crate::model::eligible_service::{AnnotationChanges, Contribution, EligibleService};
 use crate::model::port_blocks::{AnswerPlan, Block, Holders};
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning};
 use crate::model::state::State;
@@ -62,19 +60,16 @@ fn endpoints<'a>(service: &Service, state: &'a State) -> impl Iterator<Item = En
 }
 
 /// Returns why the pods of a Service cannot use its addresses.
-fn refusal(eligible: &EligibleService<'_>, state: &State) -> Option<String> {
+fn refusal(eligible: &EligibleService<'_>) -> Option<String> {
     let options = eligible.service.options.egress.as_ref()?;
     if let Some(error) = &options.error {
         return Some(error.clone());
     }
     let request = options.request.as_ref()?;
-    let has_own_group = !matches!(eligible.placement.group.1, GroupIdentity::Lease(_));
     let reason = if !eligible.placement.restricts_nodes {
         "it shares an address that another namespace had first; use one of its own"
     } else if !eligible.announcement().is_announced() {
         "its pool has \"announce: none\"; use an address of another pool"
-    } else if state.cluster.has_node_without_egress && !has_own_group {
-        "a node has kube-vip 0.2.0 or earlier, which would announce the address elsewhere; upgrade all nodes"
     } else if !eligible.has_owner() {
         "it needs an owner; set vip_leaderelection=true, or turn hellos on"
     } else if request.is_ipv6_only && eligible.vips().all(|vip| vip.ip().is_ipv4()) {
@@ -86,9 +81,9 @@ fn refusal(eligible: &EligibleService<'_>, state: &State) -> Option<String> {
 }
 
 /// Returns the addresses that the pods of a Service connect from.
-fn source_vips(eligible: &EligibleService<'_>, state: &State) -> Vec<Vip> {
+fn source_vips(eligible: &EligibleService<'_>) -> Vec<Vip> {
     let Some(request) = eligible.service.egress_request() else { return Vec::new() };
-    if eligible.group.is_none() || refusal(eligible, state).is_some() {
+    if eligible.group.is_none() || refusal(eligible).is_some() {
         return Vec::new();
     }
     let first = |family| eligible.vips().find(|vip| vip.family() == family);
@@ -125,7 +120,7 @@ pub(crate) fn replace_services(
     let mut services = BTreeMap::new();
     let mut users = BTreeMap::<_, Vec<_>>::new();
     for eligible in changed.announced {
-        let vips = source_vips(eligible, state);
+        let vips = source_vips(eligible);
         for vip in &vips {
             users.entry(*vip).or_default().push(eligible);
         }
@@ -369,7 +364,7 @@ pub(crate) fn contribution(
     let warning =
         |message| ServiceWarning::OfFeature { reason: Reason::EgressUnavailable, message };
     let mut warnings = Vec::new();
-    if let Some(reason) = refusal(eligible, state) {
+    if let Some(reason) = refusal(eligible) {
         warnings.push(warning(format!("no egress: {reason}")));
     }
     let without_node = endpoints(service, state).filter(|endpoint| endpoint.node.is_none());
@@ -379,7 +374,7 @@ pub(crate) fn contribution(
     }
     let names_lease =
         service.options.lease_name.is_some() && service.traffic_policy == TrafficPolicy::Cluster;
-    if names_lease && state.cluster.places_for_egress(service) {
+    if names_lease && service.wants_egress() {
         let reason =
             "not possible with egress, which needs an owner of its own, remove one of the two";
         warnings.push(ServiceWarning::LeaseNameIgnored(reason.to_owned()));

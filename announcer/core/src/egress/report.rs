@@ -159,7 +159,7 @@ impl Problem {
                 format!(
                     "the owner of {vip} gets no hellos from some nodes, so there is no egress for the pods {pods}"
                 ),
-                "run kube-vip 0.3.0 or later on their nodes, and connect these to the segment of the owner",
+                "run kube-vip on their nodes, and connect these to the segment of the owner",
             ),
             Self::LimitExceeded => NodeProblem::with_remedy(
                 kind,

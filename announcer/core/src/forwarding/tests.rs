@@ -73,7 +73,6 @@ fn hello(former: &[&str]) -> Hello {
         answer_time: None,
         forwarding: Some(Box::new(advert)),
         candidacies: Vec::new(),
-        knows_egress: false,
         fence_yields: false,
     }
 }

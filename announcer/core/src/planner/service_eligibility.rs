@@ -149,7 +149,7 @@ pub(super) fn eligible_nodes(service: &Service, state: &State) -> Option<Eligibl
 /// Returns the nodes of the pods of `service` if it has egress, which they need before they are ready. A node without a serving pod
 /// would drop what clients send with policy Local, so it comes last.
 fn nodes_with_egress(service: &Service, state: &State) -> BTreeMap<NodeName, NodeHealth> {
-    if !state.cluster.places_for_egress(service) {
+    if !service.wants_egress() {
         return BTreeMap::new();
     }
     let serving = serving_nodes(service, state);

@@ -50,7 +50,7 @@ impl<'a> Requester<'a> {
         all: &'a PlannerState,
     ) -> Self {
         let features = &all.features;
-        let has_egress = all.common.cluster.places_for_egress(service);
+        let has_egress = service.wants_egress();
         let pool = vips.first().and_then(|vip| all.common.cluster.pools.of(*vip));
         let leased_interfaces = features.leased_interfaces(&service.key, &vips);
         let is_on_control_plane =

@@ -91,7 +91,7 @@ pub const MAX_MEMBERS: usize = 64;
 const VERSION: u8 = 1;
 /// Flag: the hello ends with a signature.
 const SIGNED_FLAG: u8 = 1;
-/// Flag: [`Hello::knows_egress`].
+/// Flag that every hello has. While a node of 0.8.0 hears one without it, that node gives Services with egress no group of their own.
 const EGRESS_FLAG: u8 = 2;
 /// Flag: [`Hello::fence_yields`].
 const FENCE_FLAG: u8 = 4;
@@ -217,7 +217,6 @@ pub fn decode(octets: &[u8], key: Option<&HelloKey>) -> Result<Hello, DecodeHell
         answer_time: (answer_time > 0).then(|| Duration::from_millis(answer_time.into())),
         forwarding: advert.map(Box::new),
         candidacies: listed.unwrap_or_default(),
-        knows_egress: flags & EGRESS_FLAG != 0,
         fence_yields: flags & FENCE_FLAG != 0,
     })
 }
@@ -370,7 +369,7 @@ pub fn encode(hello: &Hello, key: Option<&HelloKey>) -> Result<Vec<u8>, EncodeHe
     let mut octets = Vec::with_capacity(MAX_HELLO_LENGTH);
     octets.extend(MAGIC);
     let flags = if key.is_some() { SIGNED_FLAG } else { 0 };
-    let flags = flags | if hello.knows_egress { EGRESS_FLAG } else { 0 };
+    let flags = flags | EGRESS_FLAG;
     let flags = flags | if hello.fence_yields { FENCE_FLAG } else { 0 };
     let flags = flags | access_flags(hello.health);
     octets.extend([VERSION, flags, health_to_u8(hello.health), kind_to_u8(hello.kind)]);

@@ -63,8 +63,6 @@ impl HelloElection {
                 .map(|member| member.sender.node.clone())
                 .collect(),
             interfaces_by_node: HeardNodes::new(),
-            has_member_without_egress: (self.members.all())
-                .any(|member| !member.knows_egress && self.is_candidate(member, Role::Services)),
             owned_groups: named.map(|(id, _)| *id).filter(is_owner_heard).collect(),
             service_candidates: service_candidates.collect(),
             has_witnesses: heard_members().count() >= MIN_WITNESSES,

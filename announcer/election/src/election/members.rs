@@ -44,7 +44,6 @@ pub(super) struct Member {
     pub(super) health: NodeHealthByRole,
     pub(super) candidate_groups: CandidateGroups,
     candidacies: Vec<Candidacy>,
-    pub(super) knows_egress: bool,
     fence_yields: bool,
     /// Hardware addresses that its kernel answers from.
     pub(super) macs: BTreeSet<MacAddress>,
@@ -118,7 +117,6 @@ impl Member {
             health: hello.health,
             candidate_groups: hello.candidate_groups,
             candidacies: Vec::new(),
-            knows_egress: hello.knows_egress,
             fence_yields: hello.fence_yields,
             macs: BTreeSet::new(),
             mac,
@@ -283,7 +281,6 @@ impl Member {
             self.requested_hellos_at = Some(self.received_at);
         }
         self.candidacies.clone_from(&hello.candidacies);
-        self.knows_egress = hello.knows_egress;
         self.fence_yields = hello.fence_yields;
         (self.health, self.candidate_groups) = (hello.health, hello.candidate_groups);
         self.shutting_down = shutting_down;

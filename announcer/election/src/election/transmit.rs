@@ -177,7 +177,6 @@ impl HelloElection {
             statements: Vec::new(),
             forwarding: None,
             candidacies: self.candidacies(),
-            knows_egress: true,
             fence_yields: !self.installed.unfenced && !self.installed.must_hand_over,
             answer_time: Some(if self.is_restarting(now) {
                 RESTART_TIME

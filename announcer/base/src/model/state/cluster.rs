@@ -65,8 +65,6 @@ pub enum ClusterEvent {
     SubnetsChanged(KnownSubnets),
     /// Complete set of the other nodes whose hellos arrive, and that announce Services of this cluster.
     HeardNodesChanged(HeardNodes),
-    /// Whether one of them is of a version without egress, which would announce such a Service in another group.
-    NodeWithoutEgressHeard(bool),
     /// Complete set of the Services on which another program keeps undoing the writes of this node.
     UndoneServicesChanged(BTreeSet<ServiceKey>),
     /// Complete set of the nodes whose pods may be gone: they are silent, have just come back, or their kube-vip has stopped.
@@ -150,8 +148,6 @@ pub struct Cluster {
     suspect_nodes: BTreeSet<NodeName>,
     /// [`ClusterEvent::UndoneServicesChanged`].
     pub undone_services: BTreeSet<ServiceKey>,
-    /// [`ClusterEvent::NodeWithoutEgressHeard`].
-    pub has_node_without_egress: bool,
     /// The addresses that no Service gets.
     pub addresses: ClusterAddresses,
     /// What the Services of each namespace may ask for.
@@ -205,7 +201,6 @@ impl Default for Cluster {
             departed_nodes: BTreeSet::new(),
             suspect_nodes: BTreeSet::new(),
             undone_services: BTreeSet::new(),
-            has_node_without_egress: false,
             addresses: ClusterAddresses::default(),
             tenant_rules: TenantRules::Off,
             pools: KnownPools::default(),
@@ -322,12 +317,6 @@ impl Cluster {
             }
             ClusterEvent::NodesForbidden => self.mark_list_synced(InitialList::Nodes),
             ClusterEvent::HeardNodesChanged(nodes) => self.update_heard_nodes(nodes),
-            ClusterEvent::NodeWithoutEgressHeard(is_heard) => {
-                let affected = self.services.values().filter(|service| service.wants_egress());
-                Affected::by_replacing(&mut self.has_node_without_egress, is_heard, |_, _| {
-                    Affected::services(affected.map(|service| service.key.clone()))
-                })
-            }
             ClusterEvent::UndoneServicesChanged(services) => {
                 Affected::by_replacing(&mut self.undone_services, services, |known, new| {
                     Affected::services(known.symmetric_difference(new).cloned())
@@ -730,11 +719,6 @@ impl Cluster {
     #[must_use]
     pub fn is_only_node(&self, name: &NodeName) -> bool {
         self.nodes_synced && self.nodes.keys().eq([name])
-    }
-
-    /// Returns whether egress decides where `service` is announced. It waits while other nodes would disagree on that.
-    pub fn places_for_egress(&self, service: &Service) -> bool {
-        service.wants_egress() && !self.has_node_without_egress
     }
 
     /// Returns `true` if hellos of the other node `name` arrive.

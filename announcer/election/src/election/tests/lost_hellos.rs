@@ -57,7 +57,6 @@ fn forged_hello(
         forwarding: None,
         answer_time: None,
         candidacies: Vec::new(),
-        knows_egress: false,
         fence_yields: false,
     }
 }

@@ -73,7 +73,6 @@ pub(crate) enum Subject {
     AwaitedNodes,
     HeardNodes,
     LostNodes,
-    NodeWithoutEgress,
     Probes,
     ApiServerAddresses,
     ControlPlaneLease,
@@ -167,7 +166,6 @@ fn cluster_subject(event: &ClusterEvent) -> Option<Subject> {
         ClusterEvent::NodeUpdated(Node { name, .. }) | ClusterEvent::NodeDeleted(name) => {
             Subject::Node(name.clone())
         }
-        ClusterEvent::NodeWithoutEgressHeard(_) => Subject::NodeWithoutEgress,
         ClusterEvent::HeardNodesChanged(_) => Subject::HeardNodes,
         ClusterEvent::SuspectNodesChanged(_) => Subject::LostNodes,
         ClusterEvent::PoolsChanged(_)
@@ -246,11 +244,7 @@ fn other_hosts() -> impl Strategy<Value = Event> {
     let interfaces = proptest::collection::btree_set(interface_name(), 1..3);
     let heard = proptest::collection::btree_map(Just(NodeName("n2".to_owned())), interfaces, 0..2);
     prop_oneof![
-        prop_oneof![
-            heard.prop_map(ClusterEvent::HeardNodesChanged),
-            any::<bool>().prop_map(ClusterEvent::NodeWithoutEgressHeard)
-        ]
-        .prop_map(Event::Cluster),
+        heard.prop_map(ClusterEvent::HeardNodesChanged).prop_map(Event::Cluster),
         (vips(), any::<bool>()).prop_map(|(vips, answers)| Event::Ownership(
             OwnershipEvent::AddressesProbed(vips.into_iter().map(|vip| (vip, answers)).collect())
         )),

@@ -11,7 +11,7 @@ use types::kubernetes::{NodeHealth, NodeHealthByRole, NodeName};
 /// Encoded by another program than the one under test, in the order of the figure.
 #[rustfmt::skip]
 const GOLDEN: [u8; 208] = [
-    b'k', b'u', b'b', b'e', b'-', b'v', b'i', b'p', 1, 0, 2, 1,
+    b'k', b'u', b'b', b'e', b'-', b'v', b'i', b'p', 1, 2, 2, 1,
     0x11, 0x22, 0x33, 0x44, 0x55, 0x66, 0x77, 0x88, 0, 0, 0, 0, 0, 0, 0, 7,
     0, 0, 0, 50, 0, 0, 0, 3,
     0, 0, 0, 0, 0, 0, 0, 0xa1, 0, 0, 0, 0, 0, 0, 0, 0,
@@ -28,8 +28,8 @@ const GOLDEN: [u8; 208] = [
 /// Signature of [`GOLDEN`] with the flag S set and the key 0123456789abcdef; also computed by another program.
 #[rustfmt::skip]
 const TAG: [u8; 32] = [
-    0xae, 0x46, 0x25, 0x85, 0x05, 0x35, 0xd2, 0xa9, 0x3e, 0x28, 0x4d, 0x65, 0xa7, 0x22, 0x05, 0xe4,
-    0x8a, 0x9c, 0x56, 0x10, 0x44, 0x24, 0x82, 0x4e, 0xcf, 0xbc, 0x7a, 0x72, 0x87, 0xfa, 0xda, 0x94,
+    0x16, 0x02, 0xd4, 0xb7, 0x15, 0x51, 0xd5, 0x55, 0xd1, 0x85, 0x8e, 0xf5, 0x79, 0x6f, 0x8e, 0x4c,
+    0xe6, 0xb3, 0xe0, 0xe3, 0xb8, 0xfb, 0xd6, 0x60, 0x5f, 0x48, 0xa3, 0xe5, 0x70, 0x80, 0x3c, 0x3b,
 ];
 
 const VERSION_OFFSET: usize = 8;
@@ -62,7 +62,6 @@ fn hello() -> Hello {
         forwarding: None,
         answer_time: None,
         candidacies: Vec::new(),
-        knows_egress: false,
         fence_yields: false,
     }
 }
@@ -87,7 +86,7 @@ fn encoding_matches_the_figure() {
 #[test]
 fn signed_hello_ends_in_its_hmac() {
     let signed = encode(&hello(), Some(&key("0123456789abcdef"))).unwrap();
-    assert_eq!(signed, [&with(FLAGS_OFFSET, SIGNED_FLAG)[..], &TAG].concat());
+    assert_eq!(signed, [&with(FLAGS_OFFSET, EGRESS_FLAG | SIGNED_FLAG)[..], &TAG].concat());
     assert_eq!(decode(&signed, Some(&key("0123456789abcdef"))), Ok(hello()));
 }
 
@@ -124,7 +123,7 @@ fn every_truncation_is_refused_at_its_end() {
 
 #[test]
 fn signed_hello_shorter_than_a_signature_is_refused() {
-    let mut short = with(FLAGS_OFFSET, SIGNED_FLAG);
+    let mut short = with(FLAGS_OFFSET, EGRESS_FLAG | SIGNED_FLAG);
     short.truncate(20);
     let refused = decode(&short, Some(&key("0123456789abcdef")));
     assert_eq!(refused, Err(DecodeHelloError::Short { part: "signature", offset: 20 }));
@@ -339,7 +338,6 @@ fn any_hello() -> impl Strategy<Value = Hello> {
                 forwarding: None,
                 answer_time: (answers > 0).then(|| Duration::from_millis(answers.into())),
                 candidacies: Vec::new(),
-                knows_egress: false,
                 fence_yields: false,
             }
         },
