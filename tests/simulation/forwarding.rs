@@ -163,7 +163,7 @@ pub(crate) fn plain_hello(
         recent_senders: Vec::new(),
         owned_count: 0,
         statements: Vec::new(),
-        answer_time: None,
+        answer_time: Duration::from_millis(500),
         forwarding: None,
         candidacies: Vec::new(),
         fence_yields: false,

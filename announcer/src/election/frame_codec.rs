@@ -208,7 +208,7 @@ mod tests {
             owned_count: owned,
             statements: Vec::new(),
             forwarding: None,
-            answer_time: None,
+            answer_time: Duration::from_millis(500),
             candidacies: Vec::new(),
             fence_yields: false,
         }

@@ -259,7 +259,7 @@ fn sent_hello(to: MacAddress, owner: bool) -> Vec<u8> {
         owned_count: u32::from(owner),
         statements: Vec::new(),
         forwarding: None,
-        answer_time: None,
+        answer_time: Duration::from_millis(500),
         candidacies: Vec::new(),
         fence_yields: false,
     };

@@ -55,7 +55,7 @@ fn hello(sequence: u64) -> Hello {
         owned_count: 0,
         statements: Vec::new(),
         forwarding: None,
-        answer_time: None,
+        answer_time: Duration::from_millis(500),
         candidacies: Vec::new(),
         fence_yields: false,
     }

@@ -147,7 +147,7 @@ impl Owner {
             recent_senders: others.map(|other| sender(other).id()).collect(),
             owned_count: 1,
             statements: vec![Statement { group, epoch: Epoch(1), state: ReportedState::Owned }],
-            answer_time: Some(FENCE_TIME),
+            answer_time: FENCE_TIME,
             forwarding: None,
             candidacies: Vec::new(),
             fence_yields: true,

@@ -85,10 +85,8 @@ pub struct Hello {
     pub owned_count: u32,
     /// Statements about VIP groups: recent changes first, then some of the owned groups, in turns.
     pub statements: Vec<Statement>,
-    /// How long the kernel of the sender may answer for its VIPs after the last hello, in whole milliseconds; `None` if
-    /// the sender does not say.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub answer_time: Option<Duration>,
+    /// How long the kernel of the sender may answer for its VIPs after the last hello, in whole milliseconds.
+    pub answer_time: Duration,
     /// Packets that the sender wants forwarded; `None` if it wants none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forwarding: Option<Box<ForwardingAdvert>>,

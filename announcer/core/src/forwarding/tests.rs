@@ -70,7 +70,7 @@ fn hello(former: &[&str]) -> Hello {
         recent_senders: Vec::new(),
         owned_count: 0,
         statements: Vec::new(),
-        answer_time: None,
+        answer_time: Duration::from_millis(500),
         forwarding: Some(Box::new(advert)),
         candidacies: Vec::new(),
         fence_yields: false,

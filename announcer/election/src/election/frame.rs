@@ -38,7 +38,7 @@
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
 //! |  Members (8 bytes each) ...  Statements (25 bytes each) ...
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-//! |         Answer time, in milliseconds (absent in 0.1.0)        |
+//! |                 Answer time, in milliseconds                  |
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
 //! |  Type (1)     |  Length (62)  |  Forwarding, if any ...
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
@@ -196,7 +196,7 @@ pub fn decode(octets: &[u8], key: Option<&HelloKey>) -> Result<Hello, DecodeHell
             ByteReader::new(reader.take_slice("statements", statement_length)?);
         parsed_statements.extend(parse_statement(&mut statement_reader)?);
     }
-    let answer_time = reader.take("answer time").map(u32::from_be_bytes).unwrap_or_default();
+    let answer_time = u32::from_be_bytes(reader.take("answer time")?);
     let advert = reader
         .take_field(forwarding::TYPE)
         .and_then(|mut value| forwarding::decode(&mut value).ok());
@@ -214,7 +214,7 @@ pub fn decode(octets: &[u8], key: Option<&HelloKey>) -> Result<Hello, DecodeHell
         recent_senders,
         owned_count: owned,
         statements: parsed_statements,
-        answer_time: (answer_time > 0).then(|| Duration::from_millis(answer_time.into())),
+        answer_time: Duration::from_millis(answer_time.into()),
         forwarding: advert.map(Box::new),
         candidacies: listed.unwrap_or_default(),
         fence_yields: flags & FENCE_FLAG != 0,
@@ -390,9 +390,7 @@ pub fn encode(hello: &Hello, key: Option<&HelloKey>) -> Result<Vec<u8>, EncodeHe
     octets.extend(macs.iter().flat_map(|mac| mac.octets()));
     octets.extend(recent_senders.iter().flat_map(|sender| sender.0.to_be_bytes()));
     octets.extend(statements.iter().flat_map(encode_statement));
-    if hello.answer_time.is_some() || !fields.is_empty() {
-        octets.extend(hello.answer_time.map_or(0, to_milliseconds).to_be_bytes());
-    }
+    octets.extend(to_milliseconds(hello.answer_time).to_be_bytes());
     octets.extend(fields);
     if let Some(key) = key {
         let tag = key.sign(&octets);

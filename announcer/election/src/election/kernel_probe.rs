@@ -223,7 +223,7 @@ impl HelloElection {
             let members = u32::try_from(self.members.all().count()).unwrap_or(u32::MAX);
             period *= member.owned_count.clamp(1, members.max(1));
         }
-        let answer_time = self.answer_time_of(member);
+        let answer_time = answer_time_of(member);
         let short_time = short_fence_time(self.options.interval);
         // A restart is announced, and so is no sign of a loss. A pause is not, and comes at any moment.
         let may_pause = answer_time > short_time && !member.shutting_down;
@@ -250,11 +250,11 @@ impl HelloElection {
             .get(&member.id)
             .is_some_and(|probe| probe.status(now) == KernelStatus::Alive)
     }
+}
 
-    /// Returns how long the kernel of `member` may answer after its last hello (E15).
-    pub(super) fn answer_time_of(&self, member: &Member) -> Duration {
-        member.answer_time.unwrap_or(short_fence_time(self.options.interval)).min(MAX_ANSWER_TIME)
-    }
+/// Returns how long the kernel of `member` may answer after its last hello (E15).
+pub(super) fn answer_time_of(member: &Member) -> Duration {
+    member.answer_time.min(MAX_ANSWER_TIME)
 }
 
 /// Result of the probes.

@@ -64,8 +64,8 @@ pub(super) struct Member {
     pub(super) receives_us: bool,
     pub(super) shutting_down: bool,
     pub(super) owned_count: u32,
-    /// How long its kernel may answer after its last hello, if it says so.
-    pub(super) answer_time: Option<Duration>,
+    /// How long its kernel may answer after its last hello.
+    pub(super) answer_time: Duration,
     /// Groups that it, or the process before it, has kept over a restart, and that the next process has not stated yet.
     pub(super) kept_groups: BTreeSet<GroupId>,
     pub(super) keeps_groups_until: Time,
@@ -129,7 +129,7 @@ impl Member {
             receives_us: false,
             shutting_down: false,
             owned_count: 0,
-            answer_time: None,
+            answer_time: hello.answer_time,
             kept_groups: BTreeSet::new(),
             keeps_groups_until: now,
             heard: Vec::new(),
@@ -202,8 +202,7 @@ impl Member {
 
     /// Returns whether its process restarts, and its kernel answers meanwhile.
     pub(super) fn is_restarting(&self, now: Time) -> bool {
-        let is_answering = |time| now < self.last_hello_at + time;
-        self.shutting_down && self.owned_count > 0 && self.answer_time.is_some_and(is_answering)
+        self.shutting_down && self.owned_count > 0 && now < self.last_hello_at + self.answer_time
     }
 
     /// Returns whether its process is gone, and its kernel would leave its addresses to a new owner (E34).
@@ -300,7 +299,7 @@ impl Member {
 
     /// Follows the groups over a restart, after `hello` was applied (E62).
     fn update_kept_groups(&mut self, hello: &Hello, now: Time) {
-        if self.answer_time >= Some(RESTART_TIME) && self.shutting_down {
+        if self.answer_time >= RESTART_TIME && self.shutting_down {
             self.kept_groups = self.claims().map(|(group_id, _)| group_id).collect();
             self.keeps_groups_until = now + ROUTED_RESTART_TIME;
         } else {

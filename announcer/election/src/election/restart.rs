@@ -74,8 +74,7 @@ impl HelloElection {
 
     /// Returns whether the addresses of an owned group stay on the interface when this process ends (E34).
     ///
-    /// A node that should not have the group hands it over, and so does one whose kernel would not fall silent by itself. With
-    /// a node of version 0.1.0 on the segment all of them do: that takes over after 1.5 s even if the kernel answers.
+    /// A node that should not have the group hands it over, and so does one whose kernel would not fall silent by itself.
     pub(super) fn stays_installed(&self, now: Time, group_id: GroupId) -> bool {
         let Some(group) = self.desired.groups.get(&group_id) else { return false };
         let ranking = self.ranking(now, group_id, group);
@@ -100,7 +99,6 @@ impl HelloElection {
             && !ends_with_process
             && self.is_settled(now)
             && self.keeps_over_restart(ranking)
-            && self.members.all().all(|member| member.answer_time.is_some())
     }
 
     /// Returns whether the health of this node lets it keep a group from one process to the next (E34, E62). It need not be

@@ -2,7 +2,7 @@
 
 use crate::election::connectivity::ISOLATED_AFTER;
 use crate::election::failure_detector::MAX_TIMEOUT;
-use crate::election::kernel_probe::{ANSWER_CUTOFF, KernelStatus};
+use crate::election::kernel_probe::{ANSWER_CUTOFF, KernelStatus, answer_time_of};
 use crate::election::members::{Member, MemberClaim};
 use crate::election::ranking::{PROBING_RANKS, RankKey, Ranking};
 use crate::election::timers::Timer;
@@ -183,7 +183,7 @@ impl HelloElection {
                 return Decision::WaitUntil(ranking.moves_up_at(rank, owner));
             }
             // E15
-            None => owner.last_hello_at + self.answer_time_of(owner) + ANSWER_CUTOFF,
+            None => owner.last_hello_at + answer_time_of(owner) + ANSWER_CUTOFF,
         };
         if now >= start && self.may_miss_owner_alone(ranking, owner) {
             return Decision::RequestHellos(None);

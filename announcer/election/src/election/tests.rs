@@ -352,9 +352,9 @@ fn answers_long_after_the_fence_are_ignored() {
 }
 
 #[test]
-fn shutdown_hands_over_beside_an_old_version() {
+fn shutdown_hands_over_what_cannot_be_left_to_the_kernel() {
     let (mut network, owner) = three_nodes_with_owner();
-    network.old_version = Some((owner + 1) % 3);
+    network.is_unfenced = true;
     network.run(SECOND * 2);
     network.set_desired(owner, |desired| desired.shutting_down = true);
     let mut without = 0;

@@ -178,13 +178,13 @@ impl HelloElection {
             forwarding: None,
             candidacies: self.candidacies(),
             fence_yields: !self.installed.unfenced && !self.installed.must_hand_over,
-            answer_time: Some(if self.is_restarting(now) {
+            answer_time: if self.is_restarting(now) {
                 RESTART_TIME
             } else if self.installed.unfenced {
                 UNFENCED_LIFETIME
             } else {
                 self.options.fence_time
-            }),
+            },
         }
     }
 

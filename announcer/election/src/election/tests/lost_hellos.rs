@@ -55,7 +55,7 @@ fn forged_hello(
         owned_count: u32::from(state.is_owner()),
         statements: vec![statement],
         forwarding: None,
-        answer_time: None,
+        answer_time: Duration::from_millis(500),
         candidacies: Vec::new(),
         fence_yields: false,
     }

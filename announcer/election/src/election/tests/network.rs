@@ -55,8 +55,6 @@ pub(super) struct SimulatedNetwork {
     pub(super) probes: usize,
     /// Number of forged hellos.
     pub(super) forged_hellos: u64,
-    /// A node with version 0.1.0, whose hellos lack the answer time.
-    pub(super) old_version: Option<usize>,
 }
 
 pub(super) fn default_group_id() -> GroupId {
@@ -96,7 +94,6 @@ impl SimulatedNetwork {
             recorded_owners: has_api.then(Arc::default),
             probes: 0,
             forged_hellos: 0,
-            old_version: None,
         };
         for number in 0..network.nodes.len() {
             network.start(number);
@@ -268,11 +265,8 @@ impl SimulatedNetwork {
         let (now, mac) = (self.now, self.nodes[from].mac);
         match output {
             Output::Report(event) => self.nodes[from].events.push(event),
-            Output::SendHello { mut hello, to } => {
+            Output::SendHello { hello, to } => {
                 self.nodes[from].hellos += 1;
-                if self.old_version == Some(from) {
-                    hello.answer_time = None;
-                }
                 for node in self.receivers(from, to) {
                     node.election.handle_input(
                         now,

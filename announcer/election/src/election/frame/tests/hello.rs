@@ -10,7 +10,7 @@ use types::kubernetes::{NodeHealth, NodeHealthByRole, NodeName};
 
 /// Encoded by another program than the one under test, in the order of the figure.
 #[rustfmt::skip]
-const GOLDEN: [u8; 208] = [
+const GOLDEN: [u8; 212] = [
     b'k', b'u', b'b', b'e', b'-', b'v', b'i', b'p', 1, 2, 2, 1,
     0x11, 0x22, 0x33, 0x44, 0x55, 0x66, 0x77, 0x88, 0, 0, 0, 0, 0, 0, 0, 7,
     0, 0, 0, 50, 0, 0, 0, 3,
@@ -23,13 +23,14 @@ const GOLDEN: [u8; 208] = [
     0, 0, 0, 0, 0, 0, 0, 0xa3, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0xb2, 3,
     0, 0, 0, 0, 0, 0, 0, 0xa4, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 0, 4,
     0, 0, 0, 0, 0, 0, 0, 0xa5, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 0, 5,
+    0, 0, 0x0b, 0xb8,
 ];
 
 /// Signature of [`GOLDEN`] with the flag S set and the key 0123456789abcdef; also computed by another program.
 #[rustfmt::skip]
 const TAG: [u8; 32] = [
-    0x16, 0x02, 0xd4, 0xb7, 0x15, 0x51, 0xd5, 0x55, 0xd1, 0x85, 0x8e, 0xf5, 0x79, 0x6f, 0x8e, 0x4c,
-    0xe6, 0xb3, 0xe0, 0xe3, 0xb8, 0xfb, 0xd6, 0x60, 0x5f, 0x48, 0xa3, 0xe5, 0x70, 0x80, 0x3c, 0x3b,
+    0xdc, 0xd0, 0xbd, 0x32, 0xc1, 0x90, 0xf8, 0xfe, 0xe5, 0xdf, 0x03, 0x4c, 0x27, 0xe4, 0x68, 0x59,
+    0x90, 0x4c, 0xdf, 0xe9, 0x6c, 0x66, 0x76, 0xec, 0xa8, 0x3c, 0x7c, 0xdb, 0x0d, 0x7a, 0x27, 0x6c,
 ];
 
 const VERSION_OFFSET: usize = 8;
@@ -60,7 +61,7 @@ fn hello() -> Hello {
             statement(0xa5, 9, ReportedState::NotOwned),
         ],
         forwarding: None,
-        answer_time: None,
+        answer_time: Duration::from_secs(3),
         candidacies: Vec::new(),
         fence_yields: false,
     }
@@ -173,22 +174,14 @@ fn empty_unprintable_and_long_names_are_not_encoded() {
 #[test]
 fn data_of_later_versions_is_ignored() {
     let mut later = with(VERSION_OFFSET, 9);
-    later.extend([0, 0, 0, 0]);
     later.extend([0xee; 40]);
     assert_eq!(decode(&later, None), Ok(hello()));
+    let (statements, answer_time) = GOLDEN[STATEMENTS_OFFSET..].split_at(5 * 25);
     let longer_statements: Vec<u8> =
-        GOLDEN[STATEMENTS_OFFSET..].chunks(25).flat_map(|one| [one, &[0xee; 7]].concat()).collect();
-    let mut later = [&with(57, 32)[..STATEMENTS_OFFSET], &longer_statements].concat();
+        statements.chunks(25).flat_map(|one| [one, &[0xee; 7]].concat()).collect();
+    let mut later = [&with(57, 32)[..STATEMENTS_OFFSET], &longer_statements, answer_time].concat();
     later.extend([0xee; 3]);
     assert_eq!(decode(&later, None), Ok(hello()));
-}
-
-#[test]
-fn answer_time_follows_the_last_statement() {
-    let hello = Hello { answer_time: Some(Duration::from_secs(3)), ..hello() };
-    let octets = encode(&hello, None).unwrap();
-    assert_eq!(octets, [&GOLDEN[..], &[0, 0, 0x0b, 0xb8]].concat());
-    assert_eq!(decode(&octets, None), Ok(hello));
 }
 
 #[test]
@@ -207,7 +200,7 @@ fn forwarding_field_is_last_and_ignored_if_truncated() {
     let octets = encode(&with_advert, None).unwrap();
     let numbers = [0, 0, 0, 7, 0, 2, 0, 3, 255, 255];
     let field = [&[1, 62, 192, 0, 2, 1][..], &[0; 31], &[1], &[255; 16], &numbers].concat();
-    assert_eq!(octets, [&GOLDEN[..], &[0; 4], &field].concat());
+    assert_eq!(octets, [&GOLDEN[..], &field].concat());
     assert_eq!(decode(&octets, None), Ok(with_advert));
     for length in GOLDEN.len()..octets.len() {
         assert_eq!(decode(&octets[..length], None), Ok(hello()));
@@ -243,7 +236,7 @@ fn candidacies_of_a_peer_survive_encoding() {
         is_preferred: number.is_multiple_of(3),
     };
     let candidacies = (1..=16).map(candidacy).collect();
-    let sent = Hello { candidacies, answer_time: Some(Duration::from_millis(500)), ..hello() };
+    let sent = Hello { candidacies, ..hello() };
     assert_eq!(decode(&encode(&sent, None).unwrap(), None).unwrap(), sent);
 }
 
@@ -256,7 +249,6 @@ fn encode_and_decode_full_hello(node: usize, instance: usize, macs: usize) -> (u
         recent_senders: vec![SenderId(1); 100],
         statements: vec![statement(1, 1, ReportedState::HandingOver(SenderId(1))); 100],
         forwarding: None,
-        answer_time: Some(Duration::from_millis(500)),
         ..hello()
     };
     let ours = key("0123456789abcdef");
@@ -336,7 +328,7 @@ fn any_hello() -> impl Strategy<Value = Hello> {
                 owned_count: owned,
                 statements,
                 forwarding: None,
-                answer_time: (answers > 0).then(|| Duration::from_millis(answers.into())),
+                answer_time: Duration::from_millis(answers.into()),
                 candidacies: Vec::new(),
                 fence_yields: false,
             }
