@@ -58,10 +58,6 @@ impl<'a> LeaseView<'a> {
         matches!(holder, Some(GroupHolder::HelloNode { node, .. }) if *node == self.options.sender.node)
     }
 
-    pub(super) fn is_released(self) -> bool {
-        self.record().is_some_and(|record| matches!(record.holder, GroupHolder::Released { .. }))
-    }
-
     /// Returns whether the Lease names another node, and has not expired.
     pub(super) fn is_held_by_other(self) -> bool {
         let is_held =

@@ -20,9 +20,6 @@ use types::state_machine::Time;
 const LEASE_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Wait for a "released" message after an owner stopped claiming a group.
 pub(super) const RELEASE_GRACE: Duration = Duration::from_millis(100);
-/// The same where a peer that is not heard reads the same record. One of version 0.2.0 has the addresses by then, so probes
-/// find it; probes that both send at once find nobody.
-const UNHEARD_PEER_GRACE: Duration = Duration::from_millis(300);
 /// Time that an unhealthy owner on another segment has to hand a group over to a member there, and to update the Lease,
 /// before a node of this segment takes it.
 const REMOTE_HANDOVER_DELAY: Duration = Duration::from_secs(2);
@@ -279,17 +276,8 @@ impl HelloElection {
 
     /// Returns from when a group that has just been found without owner counts as unowned, and why.
     fn unowned_start_and_reason(&self, now: Time, group_id: GroupId) -> (Time, TakeoverReason) {
-        let lease = self.lease(now, group_id);
-        if let Some(node) = lease.unhealthy_remote_owner() {
+        if let Some(node) = self.lease(now, group_id).unhealthy_remote_owner() {
             return (now + REMOTE_HANDOVER_DELAY, TakeoverReason::HandedOver(node.clone()));
-        }
-        // The end of the last ownership is known from the record alone, so hellos may not pass on this segment (E44).
-        let has_ended_unheard = lease.is_released() || lease.has_lapsed_unheard();
-        if self.options.policy.respect_unheard_holder
-            && has_ended_unheard
-            && !self.interface.nodes.is_empty()
-        {
-            return (now + UNHEARD_PEER_GRACE, TakeoverReason::Unowned);
         }
         // A previous owner may still be removing its addresses, and send "released" (E19).
         let state = self.groups.get(&group_id);

@@ -290,13 +290,13 @@ fn view_during_the_probes_confirms_a_takeover_unless_they_are_answered() {
 }
 
 #[test]
-fn unheard_peer_of_an_earlier_version_takes_an_unowned_address_alone() {
+fn peer_that_hears_nobody_waits_for_the_record_unless_the_address_was_released() {
     let holder = GroupHolder::HelloNode { node: NodeName("n9".to_owned()), epoch: Epoch(4) };
     let view = |holder, expires_at| {
         let record = RecordedOwner { holder, expires_at };
         Input::LeasesChanged(Arc::new(RecordedOwners::from([(default_group_id(), record)])))
     };
-    for (is_released, is_taken) in [(true, true), (false, true), (true, false), (false, false)] {
+    for is_released in [true, false] {
         let mut network = SimulatedNetwork::with_role(2, Role::ControlPlane, false);
         network.make_plain_host(1, &["192.0.2.12"]);
         network.nodes[0].election.options.policy.respect_unheard_holder = true;
@@ -310,20 +310,15 @@ fn unheard_peer_of_an_earlier_version_takes_an_unowned_address_alone() {
             let released = view(GroupHolder::Released { epoch: Epoch(4) }, expires_at);
             network.nodes[0].election.handle_input(network.now, released);
         }
-        // The other peer waits for 100 ms and its turn, and probes for 30 ms.
-        network.run(MS * 170);
-        if is_taken {
-            network.nodes[1].installed_vips.insert("192.0.2.7".parse().unwrap());
-        }
         network.run(MS * 200);
-        if !is_released && !is_taken {
+        if !is_released {
             assert!(!has_vip(&network, 0), "another peer may have taken it at the same time");
             let node = network.nodes[0].election.options.sender.node.clone();
             let ours = view(GroupHolder::HelloNode { node, epoch: Epoch(5) }, network.now + SECOND);
             network.nodes[0].election.handle_input(network.now, ours);
             network.run(MS * 5);
         }
-        assert_eq!(has_vip(&network, 0), !is_taken, "released: {is_released}");
+        assert!(has_vip(&network, 0), "released: {is_released}");
     }
 }
 
@@ -340,7 +335,7 @@ fn peer_takes_address_of_an_expired_record_although_no_new_one_can_be_written() 
     let (ip, mac) = ("192.0.2.12".parse().unwrap(), network.nodes[1].mac);
     let witness = Input::NeighborReceived { ip, mac, gratuitous: false };
     network.nodes[0].election.handle_input(network.now, witness);
-    network.run(MS * 710);
+    network.run(MS * 510);
     assert!(has_vip(&network, 0));
 }
 
