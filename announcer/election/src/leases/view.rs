@@ -257,14 +257,8 @@ impl LeaseSources<'_> {
                 None => services.iter().find_map(|service| self.legacy_owner(service)),
             });
             let is_dedicated = dedicated_lease(name, &self.config.lease).is_some();
-            // Releases up to 0.2.0 record a group in the Lease that its Services name.
-            let is_named = !name.0.contains('@') && legacy_lease(name).is_some();
-            let listed = owners.get(&GroupId::from(name)).and_then(|owner| owner.holder.epoch());
-            let is_relevant = |by_lease: &RecordedOwner| {
-                is_dedicated
-                    || by_lease.is_held_by_legacy_node()
-                    || is_named && by_lease.holder.epoch() > listed
-            };
+            let is_relevant =
+                |by_lease: &RecordedOwner| is_dedicated || by_lease.is_held_by_legacy_node();
             owners.extend(new_record.filter(is_relevant).map(|owner| (GroupId::from(name), owner)));
         }
         self.add_orphaned_groups(&mut owners);
