@@ -116,10 +116,9 @@ fn hello_meaning(hello: &Hello) -> Result<Vec<String>> {
 
 pub(crate) fn kind(message: &Message) -> String {
     match &message.body {
-        Body::Hello(hello) => match hello.kube_proxy {
-            Some(health) => format!("hello {:?} with kube-proxy {health:?}", hello.state),
-            None => format!("hello {:?}", hello.state),
-        },
+        Body::Hello(hello) => {
+            format!("hello {:?} with kube-proxy {:?}", hello.state, hello.kube_proxy)
+        }
         Body::Probe(_) => "probe".to_owned(),
         Body::ProbeReply(_) => "reply".to_owned(),
         Body::AnswerProbe(..) => "probe of egress".to_owned(),

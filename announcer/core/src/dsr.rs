@@ -176,8 +176,7 @@ struct Outcome {
 /// A node that could take connections to an address now.
 struct ReadyNode {
     health: NodeHealth,
-    /// `None` if its version does not tell.
-    kube_proxy: Option<KubeProxyHealth>,
+    kube_proxy: KubeProxyHealth,
     rank: u64,
     share: Share,
 }
@@ -227,7 +226,7 @@ impl Steering {
                 health: plan.health,
                 addresses: plan.own_addresses,
                 offers: BTreeSet::new(),
-                kube_proxy: Some(plan.kube_proxy),
+                kube_proxy: plan.kube_proxy,
             },
             hello_at: now,
             hold_until,
@@ -451,7 +450,7 @@ impl Steering {
                 if outcome.offers.contains(&id) {
                     nodes.ready.push(ReadyNode {
                         health: self.plan.health,
-                        kube_proxy: Some(self.plan.kube_proxy),
+                        kube_proxy: self.plan.kube_proxy,
                         rank,
                         share: Share { node: node.clone(), weight: *weight, next_hop: None },
                     });
@@ -464,7 +463,7 @@ impl Steering {
             };
             let kube_proxy = peer.hello.kube_proxy;
             if !peer.offers(id) {
-                if kube_proxy.is_some_and(|health| self.lacks_proxy(health, &address.service)) {
+                if self.lacks_proxy(kube_proxy, &address.service) {
                     nodes.without_proxy.push(node);
                 }
                 continue;
@@ -662,7 +661,7 @@ impl Steering {
             health: self.plan.health,
             addresses: self.plan.own_addresses,
             offers,
-            kube_proxy: Some(self.plan.kube_proxy),
+            kube_proxy: self.plan.kube_proxy,
             ..self.hello
         };
         // A change is sent at once, because the shares on other nodes depend on it.
@@ -704,7 +703,6 @@ fn health_problems(nodes: &[ReadyNode]) -> Vec<Problem> {
     let mut excluded = Vec::new();
     let mut without_proxy = Vec::new();
     let mut not_ready = Vec::new();
-    let mut unexplained = Vec::new();
     for node in nodes {
         let name = &node.share.node;
         if node.health == NodeHealth::EXCLUDED {
@@ -712,9 +710,8 @@ fn health_problems(nodes: &[ReadyNode]) -> Vec<Problem> {
             continue;
         }
         match node.kube_proxy {
-            Some(KubeProxyHealth::Failing) => without_proxy.push(name),
-            Some(KubeProxyHealth::Healthy | KubeProxyHealth::Unknown) => not_ready.push(name),
-            None => unexplained.push(name),
+            KubeProxyHealth::Failing => without_proxy.push(name),
+            KubeProxyHealth::Healthy | KubeProxyHealth::Unknown => not_ready.push(name),
         }
     }
     let mut problems = Vec::new();
@@ -726,9 +723,6 @@ fn health_problems(nodes: &[ReadyNode]) -> Vec<Problem> {
     }
     if !not_ready.is_empty() {
         problems.push(Problem::NodeNotReady(short_list(not_ready)));
-    }
-    if !unexplained.is_empty() {
-        problems.push(Problem::Failing(short_list(unexplained)));
     }
     problems
 }

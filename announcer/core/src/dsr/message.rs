@@ -99,8 +99,8 @@ pub struct DsrHello {
     pub addresses: NodeAddresses,
     /// The addresses that it is ready for, and those with egress that it owns.
     pub offers: BTreeSet<AddressId>,
-    /// Health of its kube-proxy; `None` from version 0.3.0.
-    pub kube_proxy: Option<KubeProxyHealth>,
+    /// Health of its kube-proxy.
+    pub kube_proxy: KubeProxyHealth,
 }
 
 /// The part of a node in direct server return.
@@ -193,9 +193,7 @@ impl DsrHello {
         octets.extend(self.addresses.encode());
         octets.extend(u16::try_from(offers.len()).unwrap_or_default().to_be_bytes());
         octets.extend(offers.iter().flat_map(|id| id.0.to_be_bytes()));
-        if let Some(health) = self.kube_proxy {
-            octets.push(health as u8);
-        }
+        octets.push(self.kube_proxy as u8);
         octets
     }
 
@@ -211,6 +209,11 @@ impl DsrHello {
         let count = u16::from_be_bytes(take(rest)?);
         let offers = (0..count).map(|_| take(rest).map(u32::from_be_bytes).map(AddressId));
         let offers = offers.collect::<Option<_>>()?;
+        let kube_proxy = match take(rest)? {
+            [1] => KubeProxyHealth::Healthy,
+            [2] => KubeProxyHealth::Failing,
+            _ => KubeProxyHealth::Unknown,
+        };
         Some(Self {
             boot,
             sequence,
@@ -219,22 +222,8 @@ impl DsrHello {
             health: NodeHealth(health),
             addresses: NodeAddresses::received(v4, v6),
             offers,
-            kube_proxy: parse_kube_proxy(rest),
+            kube_proxy,
         })
-    }
-}
-
-/// Parses the field that may follow the offers of a DSR hello.
-fn parse_kube_proxy(rest: &[u8]) -> Option<KubeProxyHealth> {
-    // A node without a key still has the signature here, and must not take its first byte for the field.
-    if rest.len() == SIGNATURE_LENGTH {
-        return None;
-    }
-    match *rest.first()? {
-        0 => Some(KubeProxyHealth::Unknown),
-        1 => Some(KubeProxyHealth::Healthy),
-        2 => Some(KubeProxyHealth::Failing),
-        _ => None,
     }
 }
 
@@ -262,7 +251,7 @@ mod tests {
             health: NodeHealth::EXCLUDED,
             addresses: NodeAddresses { v4: Some([192, 0, 2, 11].into()), v6: None },
             offers: (0..offers).map(|number| AddressId(number + 5)).collect(),
-            kube_proxy: None,
+            kube_proxy: KubeProxyHealth::Healthy,
         };
         Message { cluster: 1, node: NodeId(2), body: Body::Hello(hello) }
     }
@@ -272,7 +261,7 @@ mod tests {
         let hex: String =
             hello(1).encode(None).iter().map(|octet| format!("{octet:02x}")).collect();
         let expected = "6b7669702d647372 0000000000000001 0000000000000002 01 0000000000000003 0000000000000004 0032 01 01 \
-                        c000020b 00000000000000000000000000000000 0001 00000005";
+                        c000020b 00000000000000000000000000000000 0001 00000005 01";
         assert_eq!(hex, expected.replace(' ', ""));
     }
 
@@ -288,26 +277,22 @@ mod tests {
     }
 
     #[test]
-    fn health_of_kube_proxy_follows_the_offers_and_is_not_read_from_a_signature() {
-        let without = hello(1).encode(None);
-        let all = [KubeProxyHealth::Unknown, KubeProxyHealth::Healthy, KubeProxyHealth::Failing];
-        for (octet, health) in (0_u8..).zip(all) {
+    fn health_of_kube_proxy_is_the_last_byte_and_a_later_value_is_unknown() {
+        use KubeProxyHealth::{Failing, Healthy, Unknown};
+        for (octet, health) in [(0, Unknown), (1, Healthy), (2, Failing), (3, Unknown)] {
             let mut message = hello(1);
             let Body::Hello(body) = &mut message.body else { panic!("no hello") };
-            body.kube_proxy = Some(health);
-            assert_eq!(message.encode(None), [without.clone(), vec![octet]].concat());
-            let signed = message.encode(Some(&[7; 32]));
-            assert_eq!(Message::decode(&signed, Some(&[7; 32])), Ok(message.clone()));
-            assert_eq!(Message::decode(&signed, None), Ok(message));
-
-            let only_signature = [without.clone(), vec![octet; SIGNATURE_LENGTH]].concat();
-            assert_eq!(Message::decode(&only_signature, None), Ok(hello(1)));
+            body.kube_proxy = health;
+            let mut octets = message.encode(None);
+            assert_eq!(octets.pop(), Some(octet % 3));
+            octets.push(octet);
+            assert_eq!(Message::decode(&octets, None), Ok(message));
         }
     }
 
     proptest! {
         #[test]
-        fn truncated_hello_is_refused_and_a_changed_one_does_not_panic(at in 0..75_usize, octet: u8) {
+        fn truncated_hello_is_refused_and_a_changed_one_does_not_panic(at in 0..76_usize, octet: u8) {
             let mut octets = hello(2).encode(None);
             prop_assert_eq!(Message::decode(&octets[..at], None), Err(DecodeError::Format));
             octets[at] = octet;

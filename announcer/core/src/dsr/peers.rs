@@ -101,8 +101,9 @@ impl Peers {
 
     /// Returns whether kube-proxy passes its health check on any node that is not lost.
     pub(super) fn has_healthy_proxy(&self) -> bool {
-        let healthy = Some(KubeProxyHealth::Healthy);
-        self.0.values().any(|peer| !peer.is_lost && peer.hello.kube_proxy == healthy)
+        self.0
+            .values()
+            .any(|peer| !peer.is_lost && peer.hello.kube_proxy == KubeProxyHealth::Healthy)
     }
 
     /// Returns the number of nodes, with the lost ones.

@@ -39,8 +39,6 @@ pub enum Problem {
     ProxyUnhealthy(String),
     /// Kubernetes reports a fault of the listed nodes.
     NodeNotReady(String),
-    /// The listed nodes are failing, and their version does not tell why.
-    Failing(String),
     /// More nodes have endpoints than a ring has room for.
     TooManyNodes,
 }
@@ -107,7 +105,7 @@ impl Problem {
                 kind,
                 format!("no DSR traffic for {nodes}: no DSR hellos arrive from there"),
                 format!(
-                    "allow UDP port {port} between the nodes, and run kube-vip 0.3.0 or later with the same svc_dsr on all of them"
+                    "allow UDP port {port} between the nodes, and run kube-vip with the same svc_dsr on all of them"
                 ),
             ),
             Self::Excluded(nodes) => NodeProblem::with_remedy(
@@ -124,11 +122,6 @@ impl Problem {
                 kind,
                 format!("no DSR traffic for {nodes}: the Node is NotReady or has no network"),
                 "see its conditions with \"kubectl describe node\"",
-            ),
-            Self::Failing(nodes) => NodeProblem::with_remedy(
-                kind,
-                format!("no DSR traffic for {nodes}: kube-vip reports the node as failing"),
-                "run \"kube-vip doctor\" there",
             ),
             Self::TooManyNodes => NodeProblem::with_remedy(
                 kind,
