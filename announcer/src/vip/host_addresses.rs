@@ -3,39 +3,17 @@
 
 use announcer_core::model::host_network::HostNetwork;
 use announcer_core::model::host_network::NetworkEvent;
-use announcer_core::model::interface::{
-    AddressOwner, HostAddress, InterfaceAddress, InterfaceName,
-};
-use std::collections::BTreeSet;
-use std::net::IpAddr;
+use announcer_core::model::interface::{AddressOwner, HostAddress, InterfaceAddress};
 
 /// The network configuration according to the link monitor, and the addresses that this process has installed.
 #[derive(Debug, Default)]
 pub(super) struct HostAddresses {
     network: HostNetwork,
-    /// Addresses in the fences that a previous process left. Version 0.2.0 had no mark on kernels before 5.18.
-    inherited: BTreeSet<(InterfaceName, IpAddr)>,
 }
 
 impl HostAddresses {
-    pub(super) fn new(inherited: BTreeSet<(InterfaceName, IpAddr)>) -> Self {
-        Self { network: HostNetwork::default(), inherited }
-    }
-
     /// Applies an event of the link monitor.
-    pub(super) fn apply(&mut self, mut event: NetworkEvent) {
-        match &mut event {
-            NetworkEvent::AddressUpdated(address)
-                if !self.network.is_synced()
-                    && address.is_host_prefix()
-                    && address.is_temporary
-                    && self.inherited.contains(&(address.interface.clone(), address.ip)) =>
-            {
-                address.owner = AddressOwner::ThisProgram;
-            }
-            NetworkEvent::InterfacesSynced => self.inherited.clear(),
-            _ => {}
-        }
+    pub(super) fn apply(&mut self, event: NetworkEvent) {
         self.network.apply(event);
     }
 
@@ -65,38 +43,15 @@ fn our_address(address: &InterfaceAddress) -> HostAddress {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use announcer_core::model::interface::InterfaceName;
 
     fn vip(interface: &str) -> InterfaceAddress {
         let interface = InterfaceName(interface.to_owned());
         InterfaceAddress { interface, index: 2, ip: "192.0.2.1".parse().unwrap(), prefix_len: 32 }
     }
 
-    /// The address without a mark.
-    fn unmarked() -> HostAddress {
-        HostAddress { owner: AddressOwner::OtherProgram, ..our_address(&vip("eth0")) }
-    }
-
     fn owners(host: &HostAddresses) -> Vec<AddressOwner> {
         host.network().addresses().iter().map(|address| address.owner).collect()
-    }
-
-    #[test]
-    fn unmarked_address_in_previous_fence_is_ours() {
-        let deprecated =
-            || NetworkEvent::AddressUpdated(HostAddress { is_temporary: true, ..unmarked() });
-        let inheriting = || HostAddresses::new([(vip("eth0").interface, vip("eth0").ip)].into());
-        let after = |mut host: HostAddresses, events: Vec<NetworkEvent>| {
-            events.into_iter().for_each(|event| host.apply(event));
-            owners(&host)
-        };
-        assert_eq!(after(inheriting(), vec![deprecated()]), [AddressOwner::ThisProgram]);
-        let foreign = [AddressOwner::OtherProgram];
-        assert_eq!(after(HostAddresses::default(), vec![deprecated()]), foreign);
-        assert_eq!(after(inheriting(), vec![NetworkEvent::AddressUpdated(unmarked())]), foreign);
-        assert_eq!(
-            after(inheriting(), vec![NetworkEvent::InterfacesSynced, deprecated()]),
-            foreign
-        );
     }
 
     #[test]

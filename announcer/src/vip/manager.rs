@@ -248,7 +248,7 @@ async fn run_vip_manager(
         is_round_interrupted: false,
         events_rx,
         needs_sync: false,
-        host: HostAddresses::new(inherited),
+        host: HostAddresses::default(),
         address_order,
         wanted: WantedVips::default(),
         takeover_timer,
