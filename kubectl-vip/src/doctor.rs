@@ -155,8 +155,6 @@ impl Findings {
         let mut nodes = BTreeSet::new();
         for (node, findings) in examinations {
             for finding in findings.unwrap_or_else(|why| vec![not_examined(&why)]) {
-                // Older versions give no addresses, and their findings have to merge with equal ones.
-                let finding = DoctorFinding { addresses: None, ..finding };
                 merged.entry(finding).or_default().insert(node.clone());
             }
             nodes.insert(node);

@@ -110,7 +110,7 @@ pub fn node_status(
         load_balancers: Vec::new(),
         raft: None,
         notes: [context.notes, context.services.notes, failures.collect()].concat(),
-        problems: Some(context.services.problems),
+        problems: context.services.problems,
     }
 }
 

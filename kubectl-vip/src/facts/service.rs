@@ -9,7 +9,6 @@ use std::net::IpAddr;
 use types::address::{AddressRequest, AddressSource};
 use types::annotations::FIELD_MANAGER;
 use types::kubernetes::{Protocol, Service};
-use types::node_status::sentences::addresses_in;
 
 /// A Service of any type.
 #[derive(Debug, Clone)]
@@ -23,7 +22,7 @@ pub(crate) struct ServiceFacts {
     pub(crate) findings: Vec<DoctorFinding>,
 }
 
-/// A finding of `kube-vip doctor`, as all versions print it.
+/// A finding of `kube-vip doctor`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize)]
 #[serde(default)]
 pub(crate) struct DoctorFinding {
@@ -32,15 +31,13 @@ pub(crate) struct DoctorFinding {
     pub(crate) message: String,
     pub(crate) effect: String,
     pub(crate) remedy: String,
-    /// `None` up to 0.6.0.
-    pub(crate) addresses: Option<Vec<IpAddr>>,
+    pub(crate) addresses: Vec<IpAddr>,
 }
 
 impl DoctorFinding {
     /// Returns whether this is a fault of one of `addresses`.
     pub(crate) fn is_fault_of(&self, addresses: &[IpAddr]) -> bool {
-        let own = self.addresses.clone().unwrap_or_else(|| addresses_in(&self.message));
-        self.level != "ok" && own.iter().any(|address| addresses.contains(address))
+        self.level != "ok" && self.addresses.iter().any(|address| addresses.contains(address))
     }
 }
 
@@ -142,17 +139,18 @@ mod tests {
     use serde_json::{Value, from_value, json};
 
     #[test]
-    fn message_of_a_finding_is_searched_only_if_its_version_gives_no_addresses() {
+    fn finding_is_about_its_addresses_and_not_those_in_its_message() {
         let addresses = ["192.0.2.7".parse().unwrap()];
         let is_fault =
             |finding: Value| from_value::<DoctorFinding>(finding).unwrap().is_fault_of(&addresses);
-        assert!(is_fault(json!({"level": "fails", "message": "no host answers for 192.0.2.7"})));
         assert!(is_fault(
             json!({"level": "fails", "message": "any words", "addresses": ["192.0.2.7"]})
         ));
         assert!(!is_fault(
             json!({"level": "warning", "message": "another Service wants 192.0.2.7", "addresses": []})
         ));
-        assert!(!is_fault(json!({"level": "ok", "message": "one node answers for 192.0.2.7"})));
+        assert!(!is_fault(
+            json!({"level": "ok", "message": "any words", "addresses": ["192.0.2.7"]})
+        ));
     }
 }

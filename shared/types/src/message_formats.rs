@@ -1,8 +1,7 @@
-//! FORMAT: the parts of the messages of conditions that released versions parse, and of the sentences
-//! in their `/status` that this version parses.
+//! FORMAT: the parts of the messages of conditions that the programs parse.
 //!
-//! None may change, because those versions run beside this one during an upgrade. Add none either:
-//! a new decision depends on a [`crate::reason::Reason`], never on a sentence.
+//! None may change: Services keep the conditions of any release, and the last release reads those of this version
+//! during an upgrade. Add none either: a new decision depends on a [`crate::reason::Reason`], never on a sentence.
 
 /// Beginning of what a node says of a Service without an address if it knows no more than that.
 pub const NO_ADDRESS_PREFIX: &str = "it has no address: ";
@@ -33,18 +32,3 @@ pub const NODE_ADDRESSES: &str = "kube-vip.io/NodeAddresses";
 
 /// A condition whose message ends with `: ` and addresses that are in no pool, separated by commas.
 pub const OUTSIDE_POOLS: &str = "kube-vip.io/OutsidePools";
-
-/// Up to 0.6.0, the beginning of a note about a failed check.
-pub(crate) const FAILED_CHECK_PREFIX: &str = "failed check of ";
-
-/// Up to 0.6.0, the beginning of a note about a peer of the ConfigMap.
-pub(crate) const PEER_PREFIX: &str = "BGP peer ";
-
-/// Up to 0.6.0, the beginning of a note about an address that the cloud refuses.
-pub(crate) const CLOUD_PREFIX: &str = "cannot assign";
-
-/// Up to 0.6.0, what stands before the remedy for a blocked load balancer.
-pub(crate) const FIREWALL_PREFIX: &str = "the firewall of this host drops its connections: ";
-
-/// Up to 0.6.0, what stands between cause and remedy in a problem of DSR, egress or redirects.
-pub(crate) const BEFORE_REMEDY: &str = "; ";

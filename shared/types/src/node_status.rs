@@ -5,7 +5,6 @@ pub mod candidates;
 pub mod features;
 pub mod former_names;
 pub mod problem;
-pub mod sentences;
 
 use crate::kubernetes::Role;
 use candidates::CandidatesStatus;
@@ -73,15 +72,15 @@ pub struct Status {
     pub raft: Option<RaftStatus>,
     /// Information that is missing and problems of this node, with the reason.
     pub notes: Vec<String>,
-    /// The problems that `notes` and the features tell in sentences. `None` before 0.7.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problems: Option<Vec<NodeProblem>>,
+    /// The problems that `notes` and the features tell in sentences.
+    #[serde(default)]
+    pub problems: Vec<NodeProblem>,
 }
 
 impl Status {
     /// Adds problems whose sentences are in the part of their feature.
     pub fn add_problems(&mut self, problems: impl IntoIterator<Item = NodeProblem>) {
-        self.problems.get_or_insert_default().extend(problems);
+        self.problems.extend(problems);
     }
 
     /// Adds problems, each with a note.

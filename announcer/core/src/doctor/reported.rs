@@ -3,12 +3,11 @@
 use super::{Facts, Finding, dsr, lost_nodes};
 use std::collections::{BTreeMap, BTreeSet};
 use types::node_status::problem::{NodeProblem, ProblemKind};
-use types::node_status::sentences::problems_of;
 use types::text::short_list;
 
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     let Some(status) = &facts.status else { return Vec::new() };
-    let mut problems = problems_of(status);
+    let mut problems = status.problems.clone();
     // If avoiding lost nodes is off, `lost_nodes::findings` reports that in place of its redirects.
     if status.lost_nodes.as_ref().is_some_and(|lost| lost.off.is_some()) {
         problems.retain(|problem| problem.kind != ProblemKind::LostBackends);

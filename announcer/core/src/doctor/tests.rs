@@ -720,12 +720,8 @@ fn excluded_node_without_a_share_of_dsr_is_no_problem() {
             shares: Vec::new(),
             problems: vec![problem.to_string()],
         });
-        status.problems = None;
-        let of_earlier_version = Facts { status: Some(status.clone()), ..healthy() };
         status.add_problems([problem.describe().about(&"shop/web")]);
-        let facts = Facts { status: Some(status), ..healthy() };
-        assert_eq!(diagnose(&facts), diagnose(&of_earlier_version));
-        facts
+        Facts { status: Some(status), ..healthy() }
     };
     with(Problem::Excluded("n2".to_owned())).assert_no_problem();
     with(Problem::NodeNotReady("n2".to_owned())).assert_only_problem(
@@ -746,10 +742,11 @@ fn with_status(fields: serde_json::Value) -> Facts {
 
 #[test]
 fn setting_for_controllers_without_effect_is_a_warning() {
-    let redirects = serde_json::json!({"problems": ["Cilium takes the packets; give it retries"]});
+    let problem = serde_json::json!({"kind": "lostBackends", "cause": "Cilium takes the packets", "remedy": "give it retries"});
     for (off, cause) in [(None, "Cilium takes the packets"), (Some("no proxy"), "no proxy")] {
-        let facts =
-            with_status(serde_json::json!({"lostNodes": {"off": off, "redirects": redirects}}));
+        let facts = with_status(
+            serde_json::json!({"lostNodes": {"off": off, "redirects": {}}, "problems": [problem]}),
+        );
         facts.assert_only_problem(Level::Warning, "lostBackends", &[cause]);
     }
 }
