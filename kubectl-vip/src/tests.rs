@@ -213,7 +213,7 @@ fn service_without_endpoints_is_not_blamed_for_having_no_owner() {
 #[test]
 fn owner_that_cannot_configure_the_address_shows_a_conflict() {
     let mut status = owning("n1");
-    status["claims"][0]["addresses"][0]["here"] = json!(false);
+    status["groups"][0]["addresses"][0]["here"] = json!(false);
     let facts = Cluster { answers: vec![("n1", status, Value::Null)], ..allocated() }.facts();
     assert_cause(&facts, LinkName::Owner, "AddressConflict", "another host answers");
 }
@@ -231,7 +231,7 @@ fn second_writer_of_the_status_is_named() {
 #[test]
 fn bgp_fails_without_any_session_and_warns_without_one() {
     let with = |faults: [Option<&str>; 2]| {
-        let routed = json!({"routed": [{"address": ADDRESS, "services": [], "nodeCount": 2, "nodes": [{"node": "n1", "standing": "fit"}]}]});
+        let routed = json!({"routed": [{"address": ADDRESS, "services": [], "nodeCount": 2, "nodes": [{"node": "n1", "health": "healthy"}]}]});
         let answers = ["n1", "n2"]
             .into_iter()
             .zip(faults)

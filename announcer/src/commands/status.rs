@@ -469,7 +469,7 @@ mod tests {
     fn routed_address_is_not_reported_as_unconfigured() {
         for (routed, expected) in [(false, "not configured yet"), (true, "")] {
             let group = serde_json::json!({
-                "claim": "vip:192.0.2.1", "link": "eth0", "owner": "n1", "ours": true, "ownerSilent": false, "epoch": 1,
+                "group": "vip:192.0.2.1", "interface": "eth0", "owner": "n1", "ours": true, "ownerSilent": false, "epoch": 1,
                 "addresses": [{"address": "192.0.2.1", "services": [], "here": false}], "routed": routed,
             });
             let group: VipGroupStatus = serde_json::from_value(group).unwrap();
@@ -481,10 +481,10 @@ mod tests {
     #[test]
     fn addresses_without_an_elected_owner_are_listed() {
         let status = serde_json::json!({
-            "node": "n1", "instance": "svc", "links": [], "members": [], "notes": [], "claims": [],
+            "node": "n1", "instance": "svc", "interfaces": [], "members": [], "notes": [], "groups": [],
             "routed": [{
                 "address": "192.0.2.99", "services": ["default/dns"], "nodeCount": 3,
-                "nodes": [{"node": "n1", "standing": "fit"}],
+                "nodes": [{"node": "n1", "health": "healthy"}],
             }],
         });
         assert_eq!(
@@ -498,7 +498,7 @@ mod tests {
     fn documented_drain_is_current() {
         let group = |address: &str, service: &str, more: serde_json::Value| {
             let mut group = serde_json::json!({
-                "claim": address, "link": "eth0", "owner": "n1", "ours": true, "ownerSilent": false, "sinceSeconds": 1.0,
+                "group": address, "interface": "eth0", "owner": "n1", "ours": true, "ownerSilent": false, "sinceSeconds": 1.0,
                 "addresses": [{"address": address, "services": [service], "here": true}], "cause": null, "why": null,
                 "next": null, "epoch": 1,
             });
@@ -506,13 +506,13 @@ mod tests {
             fields.extend(more.as_object().unwrap().clone());
             group
         };
-        let node = |name: &str| serde_json::json!({"node": name, "standing": "fit"});
+        let node = |name: &str| serde_json::json!({"node": name, "health": "healthy"});
         let status = serde_json::json!({
-            "node": "n2", "instance": "svc", "links": [], "members": [], "notes": [],
-            "claims": [
-                group("192.0.2.1", "default/web", serde_json::json!({"next": "n2", "nextStanding": "fit"})),
+            "node": "n2", "instance": "svc", "interfaces": [], "members": [], "notes": [],
+            "groups": [
+                group("192.0.2.1", "default/web", serde_json::json!({"next": "n2", "nextHealth": "healthy"})),
                 group("192.0.2.2", "default/db", serde_json::json!({"noNext": "noEndpoint"})),
-                group("192.0.2.75", "", serde_json::json!({"role": "controlPlane", "next": "n3", "nextStanding": "fit"})),
+                group("192.0.2.75", "", serde_json::json!({"role": "controlPlane", "next": "n3", "nextHealth": "healthy"})),
             ],
             "routed": [{
                 "address": "192.0.2.99", "services": ["default/dns"], "nodes": [node("n1"), node("n2"), node("n3")],

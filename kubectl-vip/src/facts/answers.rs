@@ -38,7 +38,7 @@ pub(crate) struct NodeStatus {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct StatusJson {
-    claims: Vec<VipGroupStatus>,
+    groups: Vec<VipGroupStatus>,
     services: Vec<ServiceStatus>,
     routed: Vec<RoutedAddressStatus>,
     candidates: Vec<CandidatesStatus>,
@@ -47,12 +47,12 @@ struct StatusJson {
 impl From<StatusJson> for NodeStatus {
     fn from(json: StatusJson) -> Self {
         let mut positions = HashMap::new();
-        for (index, group) in json.claims.iter().enumerate() {
+        for (index, group) in json.groups.iter().enumerate() {
             let addresses = group.addresses.iter().enumerate();
             positions.extend(addresses.map(|(position, entry)| (entry.address, (index, position))));
         }
         Self {
-            groups: json.claims,
+            groups: json.groups,
             services: json
                 .services
                 .into_iter()

@@ -131,12 +131,12 @@ pub(super) fn announcer(node: &str, env: &[(&str, &str)]) -> Value {
     pod
 }
 
-/// `/status` of the owner, with the names of 0.1.0.
+/// `/status` of the owner.
 pub(super) fn owning(node: &str) -> Value {
     json!({
-        "claims": [{
-            "link": "eth0", "owner": node, "ours": true, "next": "n2", "nextStanding": "fit",
-            "claim": "lease:kube-system/plndr-svcs-lock", "ownerSilent": false, "epoch": 1,
+        "groups": [{
+            "interface": "eth0", "owner": node, "ours": true, "next": "n2", "nextHealth": "healthy",
+            "group": "lease:kube-system/plndr-svcs-lock", "ownerSilent": false, "epoch": 1,
             "addresses": [{"address": ADDRESS, "services": ["default/web"], "here": true}],
         }],
         "services": [{"service": "default/web", "announced": true}],

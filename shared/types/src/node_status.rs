@@ -3,7 +3,6 @@
 
 pub mod candidates;
 pub mod features;
-pub mod former_names;
 pub mod problem;
 
 use crate::kubernetes::Role;
@@ -30,10 +29,8 @@ pub struct Status {
     /// Instance name of the process.
     pub instance: String,
     /// Interfaces that may have VIPs, by name.
-    #[serde(flatten, with = "former_names::interfaces")]
     pub interfaces: Vec<InterfaceStatus>,
     /// All known VIP groups, by interface and name.
-    #[serde(flatten, with = "former_names::groups")]
     pub groups: Vec<VipGroupStatus>,
     /// Other nodes whose hellos were received, by interface and name.
     pub members: Vec<MemberStatus>,
@@ -95,13 +92,11 @@ impl Status {
 #[serde(rename_all = "camelCase")]
 pub struct InterfaceStatus {
     /// Name of the interface.
-    #[serde(flatten, with = "former_names::interface")]
     pub interface: String,
     /// The node has discovered the others and may own VIPs.
     pub settled: bool,
     /// Health of the node: `healthy`, `excluded` or `failing`, followed by the health of its own API server if that is not
     /// healthy, as in `control plane slow`.
-    #[serde(flatten, with = "former_names::health")]
     pub health: String,
     /// Interval of its hellos.
     pub interval_seconds: f64,
@@ -120,13 +115,11 @@ pub struct InterfaceStatus {
 #[serde(rename_all = "camelCase")]
 pub struct VipGroupStatus {
     /// Name of the group.
-    #[serde(flatten, with = "former_names::group")]
     pub group: String,
     /// Name of its entry in `vips`, outside a cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// Interface of the group.
-    #[serde(flatten, with = "former_names::interface")]
     pub interface: String,
     /// Purpose of the group.
     #[serde(default)]
@@ -152,7 +145,6 @@ pub struct VipGroupStatus {
     /// Node that takes over if the owner fails.
     pub next: Option<String>,
     /// Health of that node for this group, as in [`InterfaceStatus::health`].
-    #[serde(flatten, with = "former_names::next_health")]
     pub next_health: Option<String>,
     /// Why there is no such node: a label of the election's `NoSuccessorReason`.
     #[serde(default)]
@@ -182,14 +174,12 @@ pub struct MemberStatus {
     /// Instance name of the process; only processes of the same instance share VIP groups.
     pub instance: String,
     /// Interface that its hellos arrive on.
-    #[serde(flatten, with = "former_names::interface")]
     pub interface: String,
     /// Time since its last hello.
     pub heard_seconds: f64,
     /// Interval of its hellos, as announced by itself.
     pub interval_seconds: f64,
     /// Health of the node: `healthy`, `excluded` or `failing`.
-    #[serde(flatten, with = "former_names::health")]
     pub health: String,
     /// Number of VIP groups that it owns.
     pub owned: u32,
@@ -207,7 +197,6 @@ pub struct KeptConnections {
     /// The former owner.
     pub node: String,
     /// Interface that their packets are forwarded on.
-    #[serde(flatten, with = "former_names::interface")]
     pub interface: String,
     /// Their VIP; other nodes only tell the sum for all VIPs.
     pub address: Option<IpAddr>,
@@ -255,7 +244,6 @@ pub struct RoutedNodeStatus {
     /// Name of the node.
     pub node: String,
     /// Its health: `healthy`, `excluded` or `failing`.
-    #[serde(flatten, with = "former_names::health")]
     pub health: String,
 }
 

@@ -732,7 +732,7 @@ fn excluded_node_without_a_share_of_dsr_is_no_problem() {
 }
 
 fn with_status(fields: serde_json::Value) -> Facts {
-    let mut status = serde_json::json!({"node": "n1", "instance": "svc", "links": [], "claims": [], "members": [], "notes": []});
+    let mut status = serde_json::json!({"node": "n1", "instance": "svc", "interfaces": [], "groups": [], "members": [], "notes": []});
     status
         .as_object_mut()
         .unwrap()

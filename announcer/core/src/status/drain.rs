@@ -6,7 +6,6 @@ use serde::Serialize;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use types::kubernetes::{NodeHealth, Role};
-use types::node_status::former_names;
 use types::node_status::{RoutedAddressStatus, Status, VipGroupStatus};
 
 /// Addresses of a node, and where each would go.
@@ -34,10 +33,8 @@ pub struct DrainedAddress {
     /// Services or control plane.
     pub role: Role,
     /// Interface of its VIP group; `None` for an address that is reached by routes alone.
-    #[serde(flatten, with = "former_names::interface")]
     pub interface: Option<String>,
     /// Name of its VIP group.
-    #[serde(flatten, with = "former_names::group")]
     pub group: Option<String>,
     /// Next owner, or the first of the nodes that go on announcing it.
     pub next: Option<String>,
@@ -228,12 +225,12 @@ mod tests {
     fn status(groups: &[Value], routed: &[Value]) -> Status {
         let member = |node: &str| {
             json!({
-                "node": node, "instance": "svc", "link": "eth0", "heardSeconds": 0.1, "intervalSeconds": 1.0,
-                "standing": "fit", "owned": 0, "silent": false,
+                "node": node, "instance": "svc", "interface": "eth0", "heardSeconds": 0.1, "intervalSeconds": 1.0,
+                "health": "healthy", "owned": 0, "silent": false,
             })
         };
         let answer = json!({
-            "node": "n1", "instance": "svc", "links": [], "claims": groups, "members": [member("n2"), member("n3")],
+            "node": "n1", "instance": "svc", "interfaces": [], "groups": groups, "members": [member("n2"), member("n3")],
             "services": [], "routed": routed, "notes": [],
         });
         serde_json::from_value(answer).unwrap()
@@ -242,7 +239,7 @@ mod tests {
     /// A group that n1 owns, with the fields of `more` beside or instead of the usual ones.
     fn group(address: &str, more: &Value) -> Value {
         let mut group = json!({
-            "claim": format!("vip:{address}"), "link": "eth0", "role": "services", "owner": "n1", "ours": true,
+            "group": format!("vip:{address}"), "interface": "eth0", "role": "services", "owner": "n1", "ours": true,
             "addresses": [{"address": address, "services": ["default/web"], "here": true}], "ownerSilent": false,
             "sinceSeconds": 1.0, "cause": null, "why": null, "next": null, "epoch": 1,
         });
@@ -259,11 +256,11 @@ mod tests {
 
     #[test]
     fn cordon_moves_services_only_to_healthy_node() {
-        let to = |health: &str| json!({"next": "n2", "nextStanding": health});
-        let control_plane = json!({"role": "controlPlane", "next": "n3", "nextStanding": "fit"});
+        let to = |health: &str| json!({"next": "n2", "nextHealth": health});
+        let control_plane = json!({"role": "controlPlane", "next": "n3", "nextHealth": "healthy"});
         let groups = [
-            group("192.0.2.1", &to("fit")),
-            group("192.0.2.2", &to("spared")),
+            group("192.0.2.1", &to("healthy")),
+            group("192.0.2.2", &to("excluded")),
             group("192.0.2.3", &control_plane),
             group("192.0.2.4", &json!({"owner": "n2", "ours": false, "next": "n3"})),
         ];
@@ -307,7 +304,7 @@ mod tests {
     fn routed_address_stays_with_the_other_nodes() {
         let routed = |names: &[&str], count: usize| {
             let nodes: Vec<_> =
-                names.iter().map(|node| json!({"node": node, "standing": "fit"})).collect();
+                names.iter().map(|node| json!({"node": node, "health": "healthy"})).collect();
             json!({"address": "203.0.113.7", "services": ["default/web"], "nodes": nodes, "nodeCount": count})
         };
         for (address, why) in [
