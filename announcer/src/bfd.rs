@@ -17,7 +17,6 @@ use anyhow::Context;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use shared::clock::Clock;
-use shared::renamed_metrics::register_renamed;
 use shared::tasks::{ThreadEnd, spawn_thread};
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -442,10 +441,8 @@ impl BfdMetrics {
             "BFD packets dropped: malformed, TTL too low, or no matching session",
             metrics.packets_dropped.clone(),
         );
-        register_renamed(
-            registry,
+        registry.register(
             "bfd_late_wakeups",
-            "bfd_late_turns",
             "Wake-ups of the BFD thread that were more than 10 ms late, for lack of CPU time",
             metrics.late_wakeups.clone(),
         );

@@ -17,7 +17,6 @@ pub mod log;
 pub mod metrics_docs;
 pub mod object_metadata;
 pub mod other_writers;
-pub mod renamed_metrics;
 pub mod resolver;
 pub mod retry;
 pub mod service_writer;

@@ -11,7 +11,6 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
-use shared::renamed_metrics::register_renamed;
 use std::net::SocketAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -104,24 +103,18 @@ impl BgpMetrics {
             "Times that a session with a peer was established",
             established,
         );
-        register_renamed(
-            registry,
+        registry.register(
             "bgp_prefixes_advertised",
-            "bgp_prefixes_told",
             "Prefixes advertised to a peer",
             advertised_prefixes,
         );
-        register_renamed(
-            registry,
+        registry.register(
             "bgp_prefixes_unadvertisable",
-            "bgp_prefixes_untold",
             "Prefixes that cannot be advertised to a peer",
             unadvertised_prefixes,
         );
-        register_renamed(
-            registry,
+        registry.register(
             "bgp_prefixes_received",
-            "bgp_prefixes_heard",
             "Prefixes received from a peer; they are not used",
             received_prefixes,
         );

@@ -6,7 +6,6 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use shared::renamed_metrics::register_renamed;
 
 /// Limit of the invalid keys that have a series.
 const MAX_INVALID_KEYS: usize = 100;
@@ -39,10 +38,8 @@ impl ControllerMetrics {
             "VIPs configured on an interface of this node and announced",
             metrics.announced_vips.clone(),
         );
-        register_renamed(
-            registry,
+        registry.register(
             "owned_groups",
-            "owned_claims",
             "VIP groups that this node owns",
             metrics.owned_groups.clone(),
         );

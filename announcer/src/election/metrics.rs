@@ -7,7 +7,6 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
-use shared::renamed_metrics::{deprecation_help, register_renamed};
 
 /// Histogram buckets for `takeover_time`, in seconds.
 const TAKEOVER_BUCKETS: [f64; 10] = [0.02, 0.035, 0.05, 0.1, 0.15, 0.2, 0.3, 0.5, 1.0, 2.0];
@@ -17,7 +16,6 @@ const TAKEOVER_BUCKETS: [f64; 10] = [0.02, 0.035, 0.05, 0.1, 0.15, 0.2, 0.3, 0.5
 pub struct HelloMetrics {
     taken_over: Family<CauseLabel, Counter>,
     released: Family<CauseLabel, Counter>,
-    released_by_former_cause: Family<CauseLabel, Counter>,
     takeover_time: Histogram,
     missed: Counter,
     conflicts: Counter,
@@ -46,11 +44,6 @@ fn counter_by_cause(causes: &[&'static str]) -> Family<CauseLabel, Counter> {
     family
 }
 
-/// Returns the label that `cause` has in `claims_lost`.
-fn former_cause(cause: &'static str) -> &'static str {
-    if cause == ReleaseReason::DuplicateNodeName.label() { "impostor" } else { cause }
-}
-
 impl HelloMetrics {
     /// Creates and registers the metrics.
     #[must_use]
@@ -59,7 +52,6 @@ impl HelloMetrics {
         let metrics = Self {
             taken_over: counter_by_cause(&TakeoverReason::LABELS),
             released: counter_by_cause(&ReleaseReason::LABELS),
-            released_by_former_cause: counter_by_cause(&ReleaseReason::LABELS.map(former_cause)),
             takeover_time: Histogram::new(TAKEOVER_BUCKETS),
             missed: counter(),
             conflicts: counter(),
@@ -77,10 +69,8 @@ impl HelloMetrics {
     }
 
     fn register_moves(&self, registry: &mut Registry) {
-        register_renamed(
-            registry,
+        registry.register(
             "groups_taken_over",
-            "claims_taken",
             "VIP groups taken over, by cause",
             self.taken_over.clone(),
         );
@@ -89,10 +79,6 @@ impl HelloMetrics {
             "VIP groups released, by cause",
             self.released.clone(),
         );
-        let former = self.released_by_former_cause.clone();
-        registry.register("claims_lost", deprecation_help("groups_released"), former);
-        let help = deprecation_help("takeover_seconds");
-        registry.register_with_unit("taking", help, Unit::Seconds, self.takeover_time.clone());
         registry.register_with_unit(
             "takeover",
             "Time from the last hello of a failed owner to the takeover of its VIPs",
@@ -123,10 +109,8 @@ impl HelloMetrics {
             "Hellos dropped because they are malformed or not signed with our key",
             self.invalid_hellos.clone(),
         );
-        register_renamed(
-            registry,
+        registry.register(
             "segment_probes",
-            "segment_questions",
             "ARP probes and neighbor solicitations sent to find out who answers for an address",
             self.probes.clone(),
         );
@@ -140,10 +124,7 @@ impl HelloMetrics {
             "Hellos and probes that could not be sent",
             self.send_errors.clone(),
         );
-        register_renamed(
-            registry,
-            "segment_late_wakeups",
-            "segment_late_turns",
+        registry.register("segment_late_wakeups",
             "Timers of the hello thread that expired more than 10 milliseconds late, for lack of CPU",
             self.late_timers.clone(),
         );
@@ -160,8 +141,6 @@ impl HelloMetrics {
             }
             ElectionEvent::Released { reason, .. } => {
                 self.released.get_or_create(&CauseLabel { cause: reason.label() }).inc();
-                let former = CauseLabel { cause: former_cause(reason.label()) };
-                self.released_by_former_cause.get_or_create(&former).inc();
             }
             ElectionEvent::HellosLost(count) => drop(self.missed.inc_by(*count)),
             ElectionEvent::AddressConflict { .. } => drop(self.conflicts.inc()),

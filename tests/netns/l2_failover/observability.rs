@@ -126,9 +126,7 @@ async fn replaced(segment: &BareSegment, watch: &Watch, owner: &str) -> Result<(
     let (_, metrics) = page(segment, &taker, "/metrics").await?;
     for line in [
         "kube_vip_groups_taken_over_total{cause=\"silence\"} 1",
-        "kube_vip_claims_taken_total{cause=\"silence\"} 1",
         "kube_vip_takeover_seconds_count 1",
-        "kube_vip_taking_seconds_count 1",
         "kube_vip_first_frame_seconds_count 2",
         "kube_vip_owned_addresses 2",
     ] {

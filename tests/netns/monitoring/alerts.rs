@@ -218,7 +218,7 @@ fn gauge_has_an_alert_or_is_listed_as_needing_none() -> Result<()> {
     let metrics = files::documented_metrics()?;
     let without_alert: BTreeSet<_> = metrics
         .iter()
-        .filter(|metric| metric.kind == "gauge" && !metric.is_deprecated)
+        .filter(|metric| metric.kind == "gauge")
         .filter(|metric| !used.contains(metric.name.as_str()))
         .map(|metric| metric.name.trim_start_matches("kube_vip_"))
         .collect();

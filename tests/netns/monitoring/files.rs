@@ -31,19 +31,13 @@ pub(crate) struct Metric {
     pub(crate) name: String,
     pub(crate) kind: String,
     pub(crate) labels: String,
-    pub(crate) is_deprecated: bool,
 }
 
 pub(crate) fn documented_metrics() -> Result<Vec<Metric>> {
     let page = std::fs::read_to_string(root().join("docs/reference/metrics.md"))?.replace('`', "");
     let metric = |row: &str| {
         let mut cells = row.split('|').skip(1).map(|cell| cell.trim().to_owned());
-        Some(Metric {
-            name: cells.next()?,
-            kind: cells.next()?,
-            labels: cells.next()?,
-            is_deprecated: cells.next()?.starts_with("Deprecated"),
-        })
+        Some(Metric { name: cells.next()?, kind: cells.next()?, labels: cells.next()? })
     };
     Ok(page.lines().filter(|line| line.starts_with("| kube_vip_")).filter_map(metric).collect())
 }
