@@ -7,13 +7,11 @@ const SERVICES: &str = r#"role="services",class="a""#;
 const OTHER_CLASS: &str = r#"role="services",class="b""#;
 const CONTROL_PLANE: &str = r#"role="control_plane",class="""#;
 
-/// The instance of a process, and its roles. Up to 0.7.0 it tells none.
+/// The instance of a process, and its roles.
 type Process = (&'static str, &'static [&'static str]);
 
 const FOR_SERVICES: &[Process] = &[("n1:2112", &[SERVICES]), ("n2:2112", &[SERVICES])];
 const STATIC_PODS: &[Process] = &[("n1:2113", &[CONTROL_PLANE]), ("n2:2113", &[CONTROL_PLANE])];
-const OLD_FOR_SERVICES: &[Process] = &[("n1:2112", &[]), ("n2:2112", &[])];
-const OLD_STATIC_PODS: &[Process] = &[("n1:2113", &[]), ("n2:2113", &[])];
 const FOR_BOTH: &[Process] = &[("n3:2112", &[SERVICES, CONTROL_PLANE])];
 
 fn scrape(processes: &[&[Process]]) -> Scrape {
@@ -32,7 +30,7 @@ async fn check(before: &[&[Process]], after: &[&[Process]], critical: &[&str]) -
     let mut timeline = Timeline::default();
     timeline.add(5, scrape(before));
     timeline.add(90, scrape(after));
-    let query = r#"group by (role, port) (ALERTS{alertstate="firing",severity="critical"})"#;
+    let query = r#"group by (role) (ALERTS{alertstate="firing",severity="critical"})"#;
     let critical: Vec<_> = critical.iter().map(|labels| format!("{{{labels}}}")).collect();
     timeline.check_series(query, 7, &critical).await?;
     timeline.check_series(query, 94, &critical).await
@@ -49,23 +47,12 @@ async fn loss_of_all_processes_of_a_role_is_critical() -> Result<()> {
 }
 
 #[tokio::test]
-async fn loss_of_all_processes_of_a_role_is_critical_beside_those_of_a_release() -> Result<()> {
-    check(&[FOR_SERVICES, OLD_STATIC_PODS], &[OLD_STATIC_PODS], &[r#"role="services""#]).await?;
-    check(&[FOR_SERVICES, OLD_STATIC_PODS], &[FOR_SERVICES], &[r#"port="2113""#]).await?;
-    check(&[OLD_FOR_SERVICES, OLD_STATIC_PODS], &[OLD_STATIC_PODS], &[r#"port="2112""#]).await
-}
-
-#[tokio::test]
 async fn loss_is_not_critical_while_a_process_has_the_role() -> Result<()> {
     check(&[FOR_SERVICES, STATIC_PODS], &[&FOR_SERVICES[1..], &STATIC_PODS[1..]], &[]).await?;
-    check(&[FOR_SERVICES, STATIC_PODS, FOR_BOTH], &[FOR_BOTH], &[]).await?;
-    // The only pod that was upgraded so far.
-    check(&[&FOR_SERVICES[..1], &OLD_FOR_SERVICES[1..]], &[&OLD_FOR_SERVICES[1..]], &[]).await
+    check(&[FOR_SERVICES, STATIC_PODS, FOR_BOTH], &[FOR_BOTH], &[]).await
 }
 
 #[tokio::test]
-async fn upgrade_rollback_and_another_port_are_not_critical() -> Result<()> {
-    check(&[OLD_FOR_SERVICES], &[FOR_SERVICES], &[]).await?;
-    check(&[FOR_SERVICES], &[OLD_FOR_SERVICES], &[]).await?;
+async fn another_port_is_not_critical() -> Result<()> {
     check(&[FOR_SERVICES], &[&[("n1:9000", &[SERVICES])]], &[]).await
 }

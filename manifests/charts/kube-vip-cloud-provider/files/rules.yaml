@@ -2,25 +2,13 @@
 groups:
 - name: kube-vip
   rules:
-  # All processes are gone, or all of a role that was there within the last day. Up to 0.7.0 a process does not tell its role.
-  # There the port stands for it: such a process keeps up the roles of its port, and the last term notices that all of a port are gone.
+  # All processes are gone, or all of a role that was there within the last day.
   - alert: KubeVipAnnouncersAbsent
     expr: >-
       absent(kube_vip_build_info)
       or (
         group by (role, class) (last_over_time(kube_vip_role_info[1d]))
-        unless group by (role, class) (
-          kube_vip_role_info
-          or label_replace(last_over_time(kube_vip_role_info[1d]), "port", "$1", "instance", ".*:(.*)")
-            and on (port) label_replace(kube_vip_build_info unless on (instance) kube_vip_role_info, "port", "$1", "instance", ".*:(.*)")
-        )
-      )
-      or (
-        group by (port) (label_replace(
-          last_over_time(kube_vip_build_info[1d]) unless on (instance) last_over_time(kube_vip_role_info[1d]),
-          "port", "$1", "instance", ".*:(.*)"
-        ))
-        unless group by (port) (label_replace(kube_vip_build_info, "port", "$1", "instance", ".*:(.*)"))
+        unless group by (role, class) (kube_vip_role_info)
       )
     for: 2m
     labels:
@@ -29,8 +17,7 @@ groups:
       summary: >-
         No announcer of kube-vip{{ if eq $labels.role "services" }} for Services{{
         else if eq $labels.role "control_plane" }} for the control plane{{
-        else if $labels.role }} outside a cluster{{
-        else if $labels.port }} on port {{ $labels.port }}{{ end }} answers Prometheus
+        else if $labels.role }} outside a cluster{{ end }} answers Prometheus
       description: >-
         Either their addresses are not announced, or Prometheus cannot reach the nodes and no other alert about them can fire. Look
         at the targets of Prometheus. "kubectl vip status" shows the pods; outside a cluster, run "kube-vip status" on the host. If
