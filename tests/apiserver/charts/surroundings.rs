@@ -93,7 +93,6 @@ async fn list_of_capabilities_stays_as_the_user_has_set_it() -> Result<()> {
     for (capabilities, expected) in [
         (json!({}), json!(["NET_ADMIN", "NET_RAW", "IPC_LOCK"])),
         (json!({"add": ["NET_RAW", "NET_ADMIN"]}), json!(["NET_RAW", "NET_ADMIN"])),
-        (json!({"drop": ["ALL", "IPC_LOCK"]}), json!(["NET_ADMIN", "NET_RAW"])),
     ] {
         let values = json!({"securityContext": {"capabilities": capabilities}});
         let objects =

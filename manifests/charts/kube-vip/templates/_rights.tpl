@@ -124,10 +124,6 @@ the program: it may already read that ConfigMap, and an upgrade to another one c
 {{- define "kube-vip.securityContext" -}}
 {{- $context := include "kube-vip.override" (list (include "kube-vip.restrictions" . | fromYaml) .Values.securityContext) | fromYaml -}}
 {{- $capabilities := $context.capabilities | default dict -}}
-{{- /* Values for 0.6.0 turn it off in this way. */ -}}
-{{- if and $capabilities.add (has "IPC_LOCK" ($capabilities.drop | default list)) -}}
-  {{- $_ := set $capabilities "add" (without $capabilities.add "IPC_LOCK") -}}
-{{- end -}}
 {{- if (include "kube-vip.features" . | fromJson).bindsLowPort -}}
   {{- $_ := set $capabilities "add" (append ($capabilities.add | default list) "NET_BIND_SERVICE" | uniq) -}}
 {{- end -}}
