@@ -109,7 +109,7 @@ async fn cleanup_waits_for_the_programs_and_removes_only_what_is_ours() -> Resul
 async fn uninstall_asks_on_a_terminal_and_leaves_the_control_plane_its_account() -> Result<()> {
     let bare = Bare::start().await?;
     let flags = "--controlplane --address 192.0.2.75";
-    // The first is as 0.6.0 has printed it. Printed again, it needs the second.
+    // The first is as k3s.sh prints it. Printed again, it needs the second.
     for account in ["kube-vip-cp", "kube-vip"] {
         let ended = shell(&bare, &format!("set -x
             kubectl apply -k manifests

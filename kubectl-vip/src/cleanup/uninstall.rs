@@ -123,24 +123,13 @@ async fn stop_programs(api: &Api, workloads: Vec<(Objects, &str)>) -> Result<(),
 }
 
 async fn delete_accounts(api: &Api) -> Result<(), RequestError> {
-    // The manifest had the second Role up to 0.6.0.
-    delete_account(
-        api,
-        PROVIDER_ACCOUNT,
-        [(SYSTEM_NAMESPACE, PROVIDER_ACCOUNT), ("default", PROVIDER_ACCOUNT)],
-    )
-    .await?;
+    delete_account(api, PROVIDER_ACCOUNT, &[PROVIDER_ACCOUNT]).await?;
     let users = users_of_announcer_account(api).await?;
     if !users.is_empty() {
         say(&format!("The ServiceAccount kube-vip and its roles stay, for {}.", short_list(users)));
         return Ok(());
     }
-    delete_account(
-        api,
-        ANNOUNCER_ACCOUNT,
-        [(SYSTEM_NAMESPACE, "kube-vip-leases"), (SYSTEM_NAMESPACE, "kube-vip-pools")],
-    )
-    .await
+    delete_account(api, ANNOUNCER_ACCOUNT, &["kube-vip-leases", "kube-vip-pools"]).await
 }
 
 /// Returns the DaemonSets and pods for the control plane that use the account `kube-vip`.
@@ -153,7 +142,7 @@ async fn users_of_announcer_account(api: &Api) -> Result<Vec<String>, RequestErr
         let name = text(object, "/metadata/name");
         let pod = object.pointer("/spec/template").unwrap_or(object);
         let has_account = text(pod, "/spec/serviceAccountName") == ANNOUNCER_ACCOUNT;
-        // A DaemonSet that 0.6.0 has printed will use the account when it is printed again.
+        // The DaemonSet of k3s.sh has an account of its own, and uses this one once "kube-vip manifest" has printed it again.
         if matches!(name, ANNOUNCER | "kube-vip-cp-ds")
             || (has_account && text(object, OWNER) != ANNOUNCER)
         {
@@ -163,15 +152,11 @@ async fn users_of_announcer_account(api: &Api) -> Result<Vec<String>, RequestErr
     Ok(users)
 }
 
-/// Deletes a ServiceAccount with its ClusterRole, and the `roles`, each a namespace and a name.
-async fn delete_account(
-    api: &Api,
-    account: &str,
-    roles: [(&str, &str); 2],
-) -> Result<(), RequestError> {
-    for (namespace, name) in roles {
-        delete(api, objects_in::<RoleBinding>(namespace), name).await?;
-        delete(api, objects_in::<Role>(namespace), name).await?;
+/// Deletes a ServiceAccount with its ClusterRole, and the `roles` in its namespace.
+async fn delete_account(api: &Api, account: &str, roles: &[&str]) -> Result<(), RequestError> {
+    for name in roles {
+        delete(api, objects_in::<RoleBinding>(SYSTEM_NAMESPACE), name).await?;
+        delete(api, objects_in::<Role>(SYSTEM_NAMESPACE), name).await?;
     }
     delete(api, all_objects::<ClusterRoleBinding>(), &format!("system:{account}-binding")).await?;
     delete(api, all_objects::<ClusterRole>(), &format!("system:{account}-role")).await?;
