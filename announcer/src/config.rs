@@ -56,9 +56,10 @@ use announcer_core::vip::options::{
 };
 use announcer_core::vip::subnets::PrefixLengths;
 use shared::cli::{OUTPUT_FLAG, OutputFormat};
-use shared::cloud_client::secrets::read_bytes;
+use shared::cloud_client::secrets::MAX_FILE_SIZE;
 use shared::kube_client::local_api_server::HealthClient;
 use shared::kube_client::{KubeClientOptions, ServerOverrides};
+use shared::limited_read::read_bytes;
 use shared::log::{LogFormat, LogLevel};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -808,8 +809,9 @@ impl ParsedConfig {
 
 fn read_hello_key(path: &Path) -> Result<HelloKey, String> {
     let file = path.display();
-    let bytes =
-        read_bytes(path).map_err(|error| election::unreadable_secret_message(path, &error))?;
+    let bytes = std::fs::File::open(path)
+        .and_then(|key| read_bytes(key, MAX_FILE_SIZE))
+        .map_err(|error| election::unreadable_secret_message(path, &error))?;
     HelloKey::new(bytes.trim_ascii()).map_err(|error| format!("{file}: {error}"))
 }
 

@@ -12,6 +12,7 @@ pub mod free_memory;
 pub mod http_admin;
 pub mod kube_client;
 pub mod leader_election;
+pub mod limited_read;
 pub mod log;
 #[cfg(any(test, feature = "for-tests"))]
 pub mod metrics_docs;

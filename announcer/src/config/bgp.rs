@@ -18,7 +18,8 @@ use announcer_core::model::config::{
 };
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::vip_groups::RESTART_TIME;
-use shared::cloud_client::secrets::read_bytes;
+use shared::cloud_client::secrets::MAX_FILE_SIZE;
+use shared::limited_read::read_text;
 use std::time::Duration;
 use types::bgp::Password;
 use types::bgp::peer_options::{MULTIHOP_DISTANCE, PeerDistance, PeerOptions};
@@ -86,8 +87,7 @@ pub fn read_password_file(
 ) -> Option<Result<String, String>> {
     let options = super::parse_sources(&super::all_options(), arguments, env);
     let path = options.text(&PEER_PASSWORD_FILE)?;
-    let text = read_bytes(path.as_ref())
-        .and_then(|bytes| String::from_utf8(bytes).map_err(std::io::Error::other));
+    let text = std::fs::File::open(path).and_then(|file| read_text(file, MAX_FILE_SIZE));
     Some(
         text.map(|text| text.trim_end().to_owned())
             .map_err(|error| unreadable_secret_message(path.as_ref(), &error)),

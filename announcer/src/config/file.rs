@@ -6,9 +6,9 @@ use announcer_core::vip::options::ARP;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 use serde_saphyr::UserMessageFormatter;
+use shared::limited_read::read_text;
 use std::fmt;
 use std::fs::File;
-use std::io::{self, Read};
 use types::settings::{FileValue, ParsedSettings, Setting, is_known_key, unknown_setting_message};
 
 /// Maximum size of a configuration file in bytes.
@@ -34,20 +34,9 @@ impl ConfigFile {
     /// Reads the file at `path`.
     #[must_use]
     pub fn read(path: String) -> Self {
-        let text = read_file(&path).map_err(|error| error.to_string());
-        Self { path, text }
+        let text = File::open(&path).and_then(|file| read_text(file, MAX_FILE_SIZE));
+        Self { path, text: text.map_err(|error| error.to_string()) }
     }
-}
-
-fn read_file(path: &str) -> io::Result<String> {
-    let file = File::open(path)?;
-    let mut text = String::new();
-    // One byte above the limit shows that the file is too long.
-    let length = file.take(MAX_FILE_SIZE + 1).read_to_string(&mut text)?;
-    if u64::try_from(length).is_ok_and(|length| length > MAX_FILE_SIZE) {
-        return Err(io::Error::other("larger than 1 MiB"));
-    }
-    Ok(text)
 }
 
 /// What kind of configuration file there is.

@@ -13,7 +13,7 @@ use crate::commands::running_provider::{adopt_settings_of, discover};
 use crate::commands::yaml_limits::{exceeds_limit, parse_within_limits};
 use crate::commands::{Command, Invocation};
 use crate::config::ClusterOptions;
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use ipam::report::announcing_nodes::AnnouncingNodes;
 use ipam::report::check_config_map::validate;
 use ipam::report::findings::{Finding, Rule, Severity, join_names};
@@ -26,8 +26,8 @@ use serde_json::{Map, Value};
 use serde_saphyr::UserMessageFormatter;
 use service_choices::{ServiceChoice, choose_pools, service_table};
 use shared::cli::{self, OUTPUT_FLAG, OutputFormat, exit_with_usage_error, print_stderr};
+use shared::limited_read::read_text;
 use std::collections::BTreeMap;
-use std::io::Read;
 use std::process::ExitCode;
 use types::define_settings;
 use types::kubernetes::{ObjectKey, TrafficPolicy};
@@ -78,7 +78,7 @@ define_settings! {
     }
 }
 
-/// Files have to be smaller than this, in bytes: ten times the largest object that an API server stores.
+/// Limit of a file, in bytes: ten times the largest object that an API server stores.
 const MAX_FILE_LEN: u64 = 15 << 20;
 
 struct CheckArgs {
@@ -173,20 +173,11 @@ async fn run(invocation: Invocation<'_>) -> ExitCode {
 }
 
 pub(super) fn read_file(name: &str) -> anyhow::Result<InputFile> {
-    let mut bytes = Vec::new();
-    let display_name = if name == "-" { "standard input" } else { name };
-    let bytes_read = match name {
-        "-" => std::io::stdin().lock().take(MAX_FILE_LEN).read_to_end(&mut bytes),
-        _ => std::fs::File::open(name)
-            .and_then(|file| file.take(MAX_FILE_LEN).read_to_end(&mut bytes)),
+    let (display_name, text) = match name {
+        "-" => ("standard input", read_text(std::io::stdin().lock(), MAX_FILE_LEN)),
+        _ => (name, std::fs::File::open(name).and_then(|file| read_text(file, MAX_FILE_LEN))),
     };
-    let length = bytes_read.with_context(|| format!("cannot read {display_name}"))?;
-    ensure!(
-        (length as u64) < MAX_FILE_LEN,
-        "{display_name} is too large: it must be smaller than {MAX_FILE_LEN} bytes"
-    );
-    let text =
-        String::from_utf8(bytes).with_context(|| format!("{display_name} is not valid UTF-8"))?;
+    let text = text.with_context(|| format!("cannot read {display_name}"))?;
     Ok(InputFile { name: display_name.to_owned(), text })
 }
 

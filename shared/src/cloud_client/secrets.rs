@@ -1,13 +1,13 @@
 //! API keys. Files are read for each request, so that a changed Secret is used without a restart.
 
+use crate::limited_read::read_text;
 use std::fs::File;
-use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use types::bgp::Password;
 use types::metal::config::MetalSettings;
 
-/// Limit of the bytes of a file with secrets or settings of a cloud.
-const MAX_FILE_SIZE: u64 = 64 << 10;
+/// Limit of the bytes of a file with a key, a password or the settings of a cloud.
+pub const MAX_FILE_SIZE: u64 = 64 << 10;
 
 /// Where the secrets of requests are.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,28 +62,17 @@ impl Secrets {
     }
 }
 
-/// Reads a small file.
-///
-/// # Errors
-/// It cannot be read, or is larger than 64 KiB.
-pub fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let length = File::open(path)?.take(MAX_FILE_SIZE + 1).read_to_end(&mut bytes)?;
-    if u64::try_from(length).is_ok_and(|length| length > MAX_FILE_SIZE) {
-        return Err(io::Error::other("larger than 64 KiB"));
-    }
-    Ok(bytes)
-}
-
 /// Reads a small text file, without its byte order mark.
 ///
 /// # Errors
 /// It cannot be read, is larger than 64 KiB, or is not UTF-8. The message has the path.
 pub fn read_file(path: &Path) -> Result<String, String> {
-    let error =
-        |reason: &dyn std::fmt::Display| format!("cannot read {}: {reason}", path.display());
-    let bytes = read_bytes(path).map_err(|cause| error(&cause))?;
-    let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-    let text = text.ok_or_else(|| error(&"it is not UTF-8 text; save it as UTF-8"))?;
+    let text = File::open(path)
+        .and_then(|file| read_text(file, MAX_FILE_SIZE))
+        .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    // As a part of a password, such a byte would only show in a session that never begins.
+    if text.contains('\0') {
+        return Err(format!("cannot read {}: it has a NUL byte; save it as UTF-8", path.display()));
+    }
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
