@@ -5,11 +5,12 @@ use crate::config::{Environment, standalone};
 use announcer_core::vip::options::ARP;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
-use serde_saphyr::UserMessageFormatter;
+use serde_saphyr::{DuplicateKeyPolicy, UserMessageFormatter};
 use shared::limited_read::read_text;
 use std::fmt;
 use std::fs::File;
 use types::settings::{FileValue, ParsedSettings, Setting, is_known_key, unknown_setting_message};
+use types::text::{copy_and_paste_fault, with_copy_and_paste_fault};
 
 /// Maximum size of a configuration file in bytes.
 const MAX_FILE_SIZE: u64 = 1 << 20;
@@ -151,52 +152,34 @@ fn parse_entries(
     text: &str,
     env: &Environment,
 ) -> Result<Vec<(String, Value)>, String> {
-    let (path, text) = (path.to_lowercase(), text.trim_start_matches('\u{feff}'));
-    let yaml = || parse_yaml(text);
-    let entries = if path.ends_with(".json") {
-        serde_json::from_str(text).map_err(|error| error.to_string())
-    } else if path.ends_with(".yaml") || path.ends_with(".yml") || env.file_of_start {
-        yaml()
-    } else {
-        let first_format =
-            yaml().ok().filter(|OrderedMap(entries)| standalone::is_first_format(entries, env));
-        first_format.ok_or_else(|| "the file name must end in .yaml, .yml or .json".to_owned())
-    };
-    match entries {
-        Ok(OrderedMap(entries)) if entries.is_empty() && env.file_of_start => {
-            Err("it has no keys; kube-vip sample config prints a file".to_owned())
-        }
-        Ok(OrderedMap(entries)) => Ok(entries),
-        Err(error) => Err(error + &copy_and_paste_hint(text).unwrap_or_default()),
+    // Unlike YAML, JSON allows a key twice in one object, and the files of users may have that.
+    let is_json = path.to_lowercase().ends_with(".json");
+    let duplicates = if is_json { DuplicateKeyPolicy::LastWins } else { DuplicateKeyPolicy::Error };
+    let OrderedMap(entries) = parse_yaml(text, duplicates)?;
+    if entries.is_empty() && env.file_of_start {
+        return Err("it has no keys; kube-vip sample config prints a file".to_owned());
     }
+    Ok(entries)
 }
 
-fn parse_yaml(text: &str) -> Result<OrderedMap, String> {
+/// Parses YAML, of which JSON is a part.
+fn parse_yaml(text: &str, duplicates: DuplicateKeyPolicy) -> Result<OrderedMap, String> {
     // Otherwise more than 32 lines of comments before a list are an error.
-    let options = serde_saphyr::options! { emit_comments: false };
-    serde_saphyr::from_str_with_options(text, options)
-        .map_err(|error| error.without_snippet().render_with_formatter(&UserMessageFormatter))
+    let options = serde_saphyr::options! { emit_comments: false, duplicate_keys: duplicates };
+    serde_saphyr::from_str_with_options(text, options).map_err(|error| {
+        let error = error.without_snippet().render_with_formatter(&UserMessageFormatter);
+        with_copy_and_paste_fault(error, text)
+    })
 }
 
 /// Parses another file that is one object, in YAML or JSON; `null` if it has no keys.
 pub(super) fn parse_object(text: &str) -> Result<Value, String> {
-    let (parsed, hint) = (parse_yaml(text), copy_and_paste_hint(text));
-    match parsed {
-        Ok(OrderedMap(entries)) if entries.is_empty() => Ok(Value::Null),
-        // YAML takes a no-break space in the indentation for a part of the key.
-        Ok(OrderedMap(entries))
-            if hint.is_some() && entries.iter().any(|(key, _)| key.contains('\u{a0}')) =>
-        {
-            Err(format!("not valid YAML{}", hint.unwrap_or_default()))
-        }
-        Ok(OrderedMap(entries)) => Ok(Value::Object(entries.into_iter().collect())),
-        Err(error) => Err(error + &hint.unwrap_or_default()),
+    let OrderedMap(entries) = parse_yaml(text, DuplicateKeyPolicy::Error)?;
+    // YAML takes a no-break space in the indentation for a part of the key.
+    if let Some(fault) = entries.iter().find_map(|(key, _)| copy_and_paste_fault(text, key)) {
+        return Err(format!("not valid YAML; {fault}"));
     }
-}
-
-/// Returns what copying from a web page has left in a file, for the end of an error.
-fn copy_and_paste_hint(text: &str) -> Option<String> {
-    types::text::copy_and_paste_fault(text).map(|fault| format!("; {fault}"))
+    Ok(if entries.is_empty() { Value::Null } else { Value::Object(entries.into_iter().collect()) })
 }
 
 /// The entries of an object in file order; duplicate keys are kept.

@@ -66,7 +66,7 @@ define_settings! {
             flag: "config-file", variable: "config_file", keys: &["configFile"],
             parser: parse_text,
             value_name: "FILE",
-            help: "Path of a configuration file, which must end in .yaml, .yml or .json. Flags and environment variables take precedence over the file.",
+            help: "Path of a configuration file in YAML or JSON. Flags and environment variables take precedence over the file.",
         }
     ];
 }

@@ -13,7 +13,7 @@ use crate::commands::running_provider::{adopt_settings_of, discover};
 use crate::commands::yaml_limits::{exceeds_limit, parse_within_limits};
 use crate::commands::{Command, Invocation};
 use crate::config::ClusterOptions;
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use ipam::report::announcing_nodes::AnnouncingNodes;
 use ipam::report::check_config_map::validate;
 use ipam::report::findings::{Finding, Rule, Severity, join_names};
@@ -33,7 +33,7 @@ use types::define_settings;
 use types::kubernetes::{ObjectKey, TrafficPolicy};
 use types::pools::{Pools, pool_name};
 use types::settings::parse_go_bool;
-use types::text::{copy_and_paste_fault, printable};
+use types::text::{copy_and_paste_fault, printable, with_copy_and_paste_fault};
 
 /// The `check` command.
 pub const COMMAND: Command = Command {
@@ -474,45 +474,38 @@ pub(super) fn find_config_map(files: &[InputFile], key: &ObjectKey) -> ParsedCon
     ParsedConfigMap { file: object.file.to_owned(), data: Some(data), findings, load_balancers }
 }
 
-/// Parses the documents of a file. What copying from a web page has left is named instead of what the parser says: that
-/// blames a later line, or takes a no-break space for a part of a key or a name.
+/// Parses the documents of a file.
 fn parse_documents(text: &str) -> Result<Vec<Value>, String> {
-    let parsed = parse_within_limits(text);
-    if parsed.as_ref().is_err_and(exceeds_limit) {
-        return Err("has too many values, aliases or levels of nesting: check the ConfigMap in a file of its own".to_owned());
+    let documents = parse_within_limits(text).map_err(|error| {
+        if exceeds_limit(&error) {
+            return "has too many values, aliases or levels of nesting: check the ConfigMap in a file of its own".to_owned();
+        }
+        let error = error.without_snippet().render_with_formatter(&UserMessageFormatter);
+        with_copy_and_paste_fault(format!("is not valid YAML: {error}"), text)
+    })?;
+    let mut names = documents.iter().flat_map(keys_and_names);
+    match names.find_map(|name| copy_and_paste_fault(text, name)) {
+        Some(fault) => Err(format!("is not valid YAML: {fault}")),
+        None => Ok(documents),
     }
-    let parsed = parsed
-        .map_err(|error| error.without_snippet().render_with_formatter(&UserMessageFormatter));
-    let is_misread = |document: &Value| {
-        let names = [
-            "",
-            "/apiVersion",
-            "/kind",
-            "/metadata",
-            "/metadata/name",
-            "/metadata/namespace",
-            "/data",
-        ];
-        names.iter().filter_map(|pointer| document.pointer(pointer)).any(|value| match value {
-            Value::String(text) => text.contains('\u{a0}'),
-            Value::Object(fields) => fields.keys().any(|key| key.contains('\u{a0}')),
-            _ => false,
-        })
-    };
-    let parsed = match (parsed, copy_and_paste_fault(text)) {
-        (Ok(documents), Some(fault)) if documents.iter().any(is_misread) => Err(fault),
-        // The no-break space may be part of a text, and the error another one.
-        (Err(error), Some(_)) if !is_valid_after_clean_up(text) => Err(error),
-        (Err(_), Some(fault)) => Err(fault),
-        (parsed, _) => parsed,
-    };
-    parsed.map_err(|why| format!("is not valid YAML: {why}"))
 }
 
-fn is_valid_after_clean_up(text: &str) -> bool {
-    let lines = text.lines().filter(|line| !line.starts_with("```"));
-    let clean = lines.collect::<Vec<_>>().join("\n").replace('\u{a0}', " ");
-    parse_within_limits(&clean).is_ok()
+/// Returns the words by which a ConfigMap and its pools are found in `document`.
+fn keys_and_names(document: &Value) -> Vec<&str> {
+    let mut pointers = vec!["", "/apiVersion", "/kind"];
+    // Other kinds are ignored, and some may have any character in their name.
+    if document.get("kind").is_some_and(|kind| kind == "ConfigMap") {
+        pointers.extend(["/metadata", "/metadata/name", "/metadata/namespace", "/data"]);
+    }
+    let mut words = Vec::new();
+    for pointer in pointers {
+        match document.pointer(pointer) {
+            Some(Value::String(name)) => words.push(name.as_str()),
+            Some(Value::Object(fields)) => words.extend(fields.keys().map(String::as_str)),
+            _ => {}
+        }
+    }
+    words
 }
 
 fn collect_objects<'a>(document: Value, file: &'a str, objects: &mut Vec<Object<'a>>) {

@@ -140,7 +140,7 @@ fn changed_secret_file_is_used_for_next_request() {
         (Secrets::Directory(directory.clone()), Secrets::MetalFile(directory.join("token")));
     assert_eq!(read(&files, "\u{feff}one\r\n").unwrap(), "one");
     assert_eq!(read(&files, "two").unwrap(), "two");
-    assert_eq!(read(&metal, r#"{"apiKey": "three"}"#).unwrap(), "three");
+    assert_eq!(read(&metal, "\u{feff}{\"apiKey\": \"three\"}\r\n").unwrap(), "three");
     assert!(read(&files, "\n").unwrap_err().ends_with("token is empty"));
     assert!(read(&files, "s3cret\nX-Other: 1").is_err_and(|error| !error.contains("s3cret")));
     std::fs::remove_dir_all(&directory).unwrap();

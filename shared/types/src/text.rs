@@ -30,14 +30,39 @@ pub fn printable(text: &str, max_len: usize) -> Cow<'_, str> {
     Cow::Owned([head, ELLIPSIS, tail].concat())
 }
 
-/// Names what copying from a web page has left in a YAML file. A parser notices it only later, and it cannot be seen.
+/// Names what copying from a web page has left in `part` of the file `text`, and its line. It is hard
+/// to see, and a parser blames a later line, or takes it for a part of a word.
+///
+/// `part` is a key or name that a parser has returned, or all of `text` if the parser has refused that.
 #[must_use]
-pub fn copy_and_paste_fault(text: &str) -> Option<String> {
-    (1..).zip(text.lines()).find_map(|(number, line)| match line.split('#').next()? {
-        code if code.contains('\u{a0}') => Some(format!("line {number} has a no-break space")),
-        code if code.starts_with("```") => Some(format!("line {number} is a Markdown code fence")),
-        _ => None,
-    })
+pub fn copy_and_paste_fault(text: &str, part: &str) -> Option<String> {
+    /// What to call it, and whether a line has it.
+    type Fault = (&'static str, fn(&str) -> bool);
+    let faults: [Fault; 3] = [
+        ("is a Markdown code fence", |line| line.starts_with("```")),
+        ("has a no-break space", |line| line.contains('\u{a0}')),
+        ("has a typographic quote", |line| {
+            line.contains(['\u{2018}', '\u{2019}', '\u{201c}', '\u{201d}'])
+        }),
+    ];
+    for (fault, is_in) in faults {
+        let has_fault = |line: &str| line.split('#').next().is_some_and(is_in);
+        let Some(faulty) = part.lines().find(|line| has_fault(line)) else { continue };
+        // A parser may have joined several lines into one name.
+        let index = text.lines().position(|line| has_fault(line) && line.contains(faulty));
+        let index = index.or_else(|| text.lines().position(has_fault))?;
+        return Some(format!("line {} {fault}", index + 1));
+    }
+    None
+}
+
+/// Returns the `error` with which a parser has refused `text`, and its [`copy_and_paste_fault`]. That may be harmless, so both are told.
+#[must_use]
+pub fn with_copy_and_paste_fault(error: String, text: &str) -> String {
+    match copy_and_paste_fault(text, text) {
+        Some(fault) => format!("{error}; {fault}"),
+        None => error,
+    }
 }
 
 /// Includes the characters of Unicode that break a line or turn the direction of text around.
@@ -94,6 +119,20 @@ mod tests {
     fn long_text_keeps_its_beginning_and_its_end() {
         let text = format!("invalid {}: remove it", "x".repeat(1_000));
         assert_eq!(printable(&text, 31), "invalid xxxx [...] x: remove it");
+    }
+
+    #[test]
+    fn leftovers_of_a_web_page_are_named_outside_comments() {
+        let text =
+            "# \u{a0}\nnote: \u{201c}a\u{201d}\n\u{a0}port: 1\n```\n\u{201c}vip\u{201d}: 2\n";
+        for (part, expected) in [
+            (text, Some("line 4 is a Markdown code fence")),
+            ("\u{a0}port", Some("line 3 has a no-break space")),
+            ("\u{201c}vip\u{201d}", Some("line 5 has a typographic quote")),
+            ("note", None),
+        ] {
+            assert_eq!(copy_and_paste_fault(text, part).as_deref(), expected, "{part}");
+        }
     }
 
     #[test]

@@ -34,7 +34,10 @@ cp_detect:
         "Port": 7443, "DNSMode": "dual", "NodeName": "Node-B", "EnableServices": true,
         "LeaseAnnotations": {"team": "net"}, "ArpBroadcastRate": 1000, "PrometheusHTTPServer": ":9000",
         "LeaseDuration": 15, "RenewDeadline": 10, "Namespace": "own"}"#;
-    for (name, text) in [("f.yaml", yaml), ("f.yml", yaml), ("f.json", json)] {
+    let saved_on_windows = format!("\u{feff}{}", json.replace('\n', "\r\n").replace("    ", "\t"));
+    for (name, text) in
+        [("f.yaml", yaml), ("f.conf", yaml), ("f.json", json), ("f", &saved_on_windows)]
+    {
         let daemon_config = with_file(name, text, &[]).unwrap();
         let control_plane = daemon_config.planner.control_plane.unwrap();
         assert_eq!((control_plane.addresses.len(), control_plane.port), (2, 7443), "{name}");
@@ -76,16 +79,24 @@ fn invalid_configuration_file_is_an_error() {
         assert!(found.iter().any(|fault| fault.contains(part)), "{part}: {found:?}");
     }
     for (name, text) in [
-        ("f.txt", "port: 1"),
         ("f.yaml", "- a"),
         ("f.yaml", "a: ["),
         ("f.json", "{"),
         ("f.yaml", "port: 1\nport: 2"),
         ("f.json", r#"{"port": 1, "Port": 2}"#),
+        ("f.json", r#"{"port": 1, "port": 2}"#),
+        ("f.yaml", "leaseAnnotations: {team: a, team: b}"),
     ] {
         assert!(errors(name, text)[0].contains(name), "{name} {text}: {:?}", errors(name, text));
     }
     assert!(with_file("f.yaml", "", &["--services"]).is_ok());
+}
+
+#[test]
+fn last_of_two_equal_keys_in_a_nested_json_object_counts() {
+    let json = r#"{"address": "192.0.2.1", "leaseAnnotations": {"team": "a", "team": "b"}}"#;
+    let control_plane = with_file("f.json", json, &[]).unwrap().planner.control_plane.unwrap();
+    assert_eq!(control_plane.lease_annotations["team"], "b");
 }
 
 #[test]

@@ -177,15 +177,20 @@ fn leftovers_of_a_web_page_are_named_with_their_line() {
     for (text, expected) in [
         (GOOD.replace("apiVersion: ", "apiVersion:\u{a0}"), "line 1 has a no-break space"),
         (GOOD.replace("ConfigMap", "ConfigMap\u{a0}"), "line 2 has a no-break space"),
+        (GOOD.replace("ConfigMap", "\u{201c}ConfigMap\u{201d}"), "line 2 has a typographic quote"),
         (indented, "line 5 has a no-break space"),
         (format!("```yaml\n{GOOD}```\n"), "line 1 is a Markdown code fence"),
         (format!("{GOOD}```\n"), "line 5 is a Markdown code fence"),
     ] {
         let messages: Vec<_> = parsed(&[&text]).findings.iter().map(ToString::to_string).collect();
-        assert_eq!(messages, [format!("0.yaml is not valid YAML: {expected}")], "{text}");
+        let [message] = &messages[..] else { panic!("{text}: {messages:?}") };
+        assert!(message.starts_with("0.yaml is not valid YAML: "), "{message}");
+        assert!(message.ends_with(expected), "{message}");
     }
     let harmless = format!("# a\u{a0}comment\n{GOOD}note: a\u{a0}text\n");
     assert_eq!(rules(&parsed(&[&harmless])), []);
+    let role = "---\nkind: ClusterRole\nmetadata: {name: admin\u{2019}s}\n";
+    assert_eq!(rules(&parsed(&[&format!("{GOOD}{role}")])), []);
     let other_error = parsed(&[&format!("{harmless}note: again\n")]);
     assert!(other_error.findings[0].message.contains("duplicate"), "{other_error:?}");
 }

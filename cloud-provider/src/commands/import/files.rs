@@ -9,7 +9,7 @@ use ipam::report::snapshot::Snapshot;
 use ipam::state::event::Event;
 use serde_json::Value;
 use types::address::Family;
-use types::text::copy_and_paste_fault;
+use types::text::with_copy_and_paste_fault;
 
 /// Returns the objects of all `files`. `class` is the one that the provider serves.
 pub(super) fn read(
@@ -63,11 +63,9 @@ pub(super) fn parse_yaml(text: &str) -> Result<Vec<Value>, String> {
     if exceeds_limit(&error) {
         return Err("it has too many values, aliases or levels of nesting".to_owned());
     }
-    if let Some(fault) = copy_and_paste_fault(text) {
-        return Err(fault);
-    }
-    match error.without_snippet().location() {
-        Some(location) => Err(format!("line {} is not valid YAML", location.line())),
-        None => Err("it is not valid YAML".to_owned()),
-    }
+    let error = match error.without_snippet().location() {
+        Some(location) => format!("line {} is not valid YAML", location.line()),
+        None => "it is not valid YAML".to_owned(),
+    };
+    Err(with_copy_and_paste_fault(error, text))
 }

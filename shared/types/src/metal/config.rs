@@ -3,6 +3,7 @@
 use crate::bgp::{AsNumber, Password};
 use crate::cloud_request::check_url;
 use crate::metal::Location;
+use crate::text::with_copy_and_paste_fault;
 use serde_json::{Map, Value};
 
 /// Keys in use, each with the variables that take precedence over it.
@@ -109,20 +110,12 @@ pub fn plain_http_warning(url: &str) -> Option<String> {
 }
 
 fn parse_object(text: &str) -> Result<Map<String, Value>, String> {
-    match serde_json::from_str(text.trim_start_matches('\u{feff}')) {
+    match serde_json::from_str(text) {
         Ok(Value::Object(fields)) => Ok(fields),
         Ok(_) => {
             Err("expected a JSON object with the keys apiKey, projectID and base-url".to_owned())
         }
-        Err(error) => {
-            let hint = match text {
-                _ if text.contains('\u{a0}') => "; it has a no-break space",
-                _ if text.contains(['\u{201c}', '\u{201d}']) => "; it has typographic quotes",
-                _ if text.contains("```") => "; it has a Markdown code fence",
-                _ => "",
-            };
-            Err(format!("not valid JSON: {error}{hint}"))
-        }
+        Err(error) => Err(with_copy_and_paste_fault(format!("not valid JSON: {error}"), text)),
     }
 }
 
@@ -144,7 +137,7 @@ fn field(fields: &Map<String, Value>, key: &str) -> Result<Option<String>, Strin
 mod tests {
     use super::*;
 
-    const FILE: &str = "\u{feff}{\"apiKey\": \"s3cret\\n\", \"projectId\": \"p1\", \"localASN\": 65001,\r\n\
+    const FILE: &str = "{\"apiKey\": \"s3cret\\n\", \"projectId\": \"p1\", \"localASN\": 65001,\r\n\
         \"base-url\": \"https://api.example.com/v1/\", \"facility\": \"da11\", \"eipTag\": \"cp\", \"loadbalancer\": \"\"}";
 
     #[test]
@@ -177,7 +170,7 @@ mod tests {
         for (file, cause) in [
             (r#""s3cret""#, "expected a JSON object"),
             ("apiKey: s3cret", "not valid JSON"),
-            ("{\u{201c}apiKey\u{201d}: \"s3cret\"}", "typographic quotes"),
+            ("{\u{201c}apiKey\u{201d}: \"s3cret\"}", "line 1 has a typographic quote"),
             (r#"{"apiKey": ["s3cret"]}"#, "apiKey: expected a string"),
             (r#"{"apiKey": "s3cret", "apikey": "b"}"#, "same key"),
             (r#"{"base-url": "api.example.com"}"#, "base-url: "),
