@@ -17,7 +17,7 @@ ALSO=() # tests beside the scenario of networks
 PARTS=(
   'lab-variants      the labs that CI leaves out: further peers, kernels and orders of one behaviour'
   'cluster-variants  the same on the clusters'
-  'seeds             SEEDS (100000) runs of the simulations; with AFTER_CI=1 those after the seeds of CI, and fewer of the slow ones'
+  'seeds             SEEDS (100000) runs of each simulation, and fewer of the slow ones unless both SIMULATION and SEEDS are set; with AFTER_CI=1 those after the seeds of CI'
   'properties        the property tests with PROPERTY_SEEDS (20) random seeds'
   'cargo-test        plain cargo test without root, CARGO_TEST_RUNS (3) times'
   'providers         STOPS (300) stops of one of two cloud providers'

@@ -710,3 +710,26 @@ fn checker_notices_duplicate_reservation_and_wrong_device() {
         assert!((0..1000).any(is_noticed), "{circumstances:?}");
     }
 }
+
+/// Returns what the program `seeds` prints with these variables.
+fn output_of_seeds(variables: &[(&str, &str)]) -> Result<String> {
+    let progress = format!("{}/seeds-{}.json", env!("CARGO_TARGET_TMPDIR"), std::process::id());
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_seeds"));
+    let ended = command.arg(progress).env_clear().envs(variables.iter().copied()).output()?;
+    anyhow::ensure!(ended.status.success(), "{ended:?}");
+    Ok(String::from_utf8(ended.stdout)?)
+}
+
+#[test]
+fn soak_plays_fewer_seeds_of_a_slow_simulation_unless_it_is_named() -> Result<()> {
+    let all = output_of_seeds(&[("SEEDS", "4")])?;
+    for (name, count) in [("election", 4), ("named-pools", 1), ("overload", 0)] {
+        assert!(
+            all.contains(&format!("\n{name}: played the seeds from 0 up to {count}\n")),
+            "{all}"
+        );
+    }
+    let named = output_of_seeds(&[("SEEDS", "4"), ("SIMULATION", "named-pools")])?;
+    assert!(named.contains("named-pools: played the seeds from 0 up to 4\n"), "{named}");
+    Ok(())
+}

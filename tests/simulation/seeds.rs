@@ -1,9 +1,9 @@
-//! `seeds FILE`: plays SEEDS (100000) seeds of the simulations, on all processors. A seed that fails does not stop the others: all
-//! failures are listed at the end. FILE has how far it has come; the next run goes on there, and plays the failed seeds first.
-//! SIMULATION names a single one to play.
+//! `seeds FILE`: plays the simulations, on all processors. SEEDS (100000) is the size of the run, of which a slow simulation plays
+//! only a part (catalog.rs). A seed that fails does not stop the others: all failures are listed at the end. FILE has how far it has
+//! come; the next run goes on there, and plays the failed seeds first. SIMULATION names a single one to play, and SEEDS is then the
+//! number of its seeds.
 //!
-//! `seeds --after-ci FILE`: the same with the seeds that follow those of CI. SEEDS is then the size of the run, of which a slow
-//! simulation plays only a part (catalog.rs).
+//! `seeds --after-ci FILE`: the same with the seeds that follow those of CI. SEEDS is always the size of the run.
 //!
 //! `seeds --hash`: prints one hash over all that the elections on the segment do in SEEDS seeds.
 //!
@@ -22,6 +22,8 @@ use std::panic::catch_unwind;
 use std::thread::{self, ScopedJoinHandle};
 use std::time::Instant;
 
+/// The size of a run without SEEDS.
+const SOAK_SIZE: u64 = 100_000;
 /// What is played between two notes of the progress.
 const BATCH_SIZE: u64 = 2_000;
 
@@ -33,28 +35,44 @@ type Run = (Simulation, u64);
 
 fn main() -> Result<()> {
     let arguments = Vec::from_iter(std::env::args().skip(1));
-    let count = std::env::var("SEEDS").map_or(Ok(100_000), |text| text.parse()).context("SEEDS")?;
+    let asked =
+        std::env::var("SEEDS").ok().map(|text| text.parse()).transpose().context("SEEDS")?;
+    let count = asked.unwrap_or(SOAK_SIZE);
+    let only = std::env::var("SIMULATION").ok().map(|name| simulation_called(&name)).transpose()?;
     match Vec::from_iter(arguments.iter().map(String::as_str)).as_slice() {
         ["--hash"] => {
             let hashes = in_parallel(&Vec::from_iter(0..count), segment::output_hash)?;
             println!("{:016x}", hashes.into_iter().fold(0, u64::wrapping_add));
             Ok(())
         }
-        ["--after-ci", path] => play_range(path, CI_SIZE..count, Simulation::seeds),
-        [path] => play_range(path, 0..count, |_, size| size),
+        ["--after-ci", path] => play_range(path, only, CI_SIZE..count, Simulation::seeds),
+        [path] => match only {
+            Some(simulation) => {
+                let count = asked.unwrap_or(simulation.seeds(SOAK_SIZE));
+                play_range(path, only, 0..count, |_, count| count)
+            }
+            None => play_range(path, None, 0..count, Simulation::seeds),
+        },
         _ => bail!("usage: seeds [--after-ci] FILE | seeds --hash"),
     }
 }
 
-/// Plays what a run of the size `sizes.end` has more than one of the size `sizes.start`. `seeds` says how many a size has.
-fn play_range(path: &str, sizes: Range<u64>, seeds: fn(&Simulation, u64) -> u64) -> Result<()> {
-    let only = std::env::var("SIMULATION").ok();
-    let mut simulations = SIMULATIONS.to_vec();
-    simulations.retain(|simulation| only.as_ref().is_none_or(|only| only == simulation.name));
+fn simulation_called(name: &str) -> Result<Simulation> {
     let names = SIMULATIONS.map(|simulation| simulation.name).join(", ");
-    ensure!(!simulations.is_empty(), "SIMULATION must be one of: {names}");
+    let found = SIMULATIONS.into_iter().find(|simulation| simulation.name == name);
+    found.with_context(|| format!("SIMULATION must be one of: {names}"))
+}
+
+/// Plays what a run of the size `sizes.end` has more than one of the size `sizes.start`. `seeds` says how many a size has.
+fn play_range(
+    path: &str,
+    only: Option<Simulation>,
+    sizes: Range<u64>,
+    seeds: fn(&Simulation, u64) -> u64,
+) -> Result<()> {
+    let simulations = only.map_or(SIMULATIONS.to_vec(), |simulation| vec![simulation]);
     // The progress of one says nothing about the others.
-    let path = only.map_or(path.to_owned(), |name| format!("{path}.{name}"));
+    let path = only.map_or(path.to_owned(), |simulation| format!("{path}.{}", simulation.name));
     let (mut done, failed_before): (u64, Failures) = match std::fs::read_to_string(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => (sizes.start, Failures::new()),
         read => serde_json::from_str(&read?).with_context(|| format!("cannot read {path}"))?,
