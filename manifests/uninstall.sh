@@ -19,7 +19,7 @@ name_cluster() {
   ignore_kuberc || die "cannot reach this cluster"
 }
 
-# A plugin of an older version lacks the command.
+# Nothing upgrades a plugin that the user has installed, so the one in PATH may lack the command.
 find_plugin() {
   for PLUGIN in kubectl-vip target/{release,images,build}/kubectl-vip; do
     if [[ $("$PLUGIN" --help 2>/dev/null) == *' uninstall '* ]]; then return; fi

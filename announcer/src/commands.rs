@@ -18,7 +18,7 @@ use types::settings::Setting;
 pub struct Command {
     /// Name on the command line.
     pub name: &'static str,
-    /// Names in older versions of kube-vip, which are not documented.
+    /// Names in older versions of the original kube-vip, which are not documented.
     pub aliases: &'static [&'static str],
     /// Values of its first argument.
     pub kinds: &'static [&'static str],

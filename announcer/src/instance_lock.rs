@@ -6,7 +6,7 @@
 //!
 //! The lock is a name in the abstract namespace of Unix sockets (unix(7)), `kube-vip/svc`, which one process can have at a
 //! time and the kernel releases when the process ends. Another one says what the process announces:
-//! `kube-vip/svc#00f3a9c07c1d55e2`. Version 0.1.0 has the first alone.
+//! `kube-vip/svc#00f3a9c07c1d55e2`. A process that is starting has the first alone.
 
 use announcer_core::model::hello::INSTANCE_NUMBER_SEPARATOR;
 use anyhow::Context;
@@ -114,7 +114,7 @@ pub(crate) fn lock_names() -> io::Result<BTreeSet<String>> {
 /// A lock that a process holds.
 struct HeldLock {
     name: String,
-    /// `None` if the process has started just now, or is of version 0.1.0: it may have any scope.
+    /// `None` if the process has started just now: it may have any scope.
     scope: Option<u64>,
 }
 

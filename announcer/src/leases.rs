@@ -560,7 +560,7 @@ async fn watch_leases(
         // Leave out the Leases of kubelets, each of which is renewed every ten seconds.
         (Api::all(client), "metadata.namespace!=kube-node-lease".to_owned())
     } else {
-        // A selector by label would miss the Leases of nodes with version 0.1.0, which have none.
+        // A selector by label would miss the Leases of the original kube-vip and of our releases, which have none.
         let names = OTHER_CONTROLLERS.into_iter().chain([&*lease.name]);
         let names: Vec<_> = names.map(|name| format!("metadata.name!={name}")).collect();
         (Api::namespaced(client, &lease.namespace), names.join(","))

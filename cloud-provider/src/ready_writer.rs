@@ -25,7 +25,7 @@ use types::undone_writes::WrittenFields;
 
 /// Time between two writes. A full pool may concern thousands of Services, and addresses must not wait for them.
 const WRITE_INTERVAL: Duration = Duration::from_millis(20);
-/// Pause after the role has not allowed a write. Roles up to 0.4.0 never do, and may be replaced at any time.
+/// Pause after the role has not allowed a write. The manual allows a smaller role than ours, which may be replaced at any time.
 const FORBIDDEN_PAUSE: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Clone, PartialEq)]

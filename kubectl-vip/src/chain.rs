@@ -1,7 +1,7 @@
 //! The chain of a Service: each thing that has to be right before a client gets an answer.
 //!
 //! A link has up to three sources: the objects of the cluster, what the nodes answer, and the
-//! condition of the Service. The first two also work for 0.4.0, and where no program may write.
+//! condition of the Service. The first two also work for the original kube-vip, and where no program may write.
 
 mod allocation;
 mod announcement;
@@ -508,7 +508,7 @@ fn link_of_condition(ready: &Ready) -> Option<(LinkName, Link)> {
     ))
 }
 
-/// Adds what only `kube-vip doctor` knows: a missing route, who else has the address, and in 0.4.0 a foreign subnet.
+/// Adds what only `kube-vip doctor` knows: a missing route, who else has the address, and a foreign subnet if there is no condition.
 fn add_findings_of_doctor(service: &ServiceFacts, chain: &mut Chain) {
     for finding in &service.findings {
         let level = if finding.level == "fails" { Level::Fails } else { Level::Warning };
@@ -520,7 +520,7 @@ fn add_findings_of_doctor(service: &ServiceFacts, chain: &mut Chain) {
             _ => (LinkName::Routes, Reason::NotAnnounced),
         };
         let mut message = format!("{}: {}", finding.message, finding.remedy);
-        // The condition of a later version has the command already.
+        // A condition has the command already.
         let has_condition = chain.links.get(&name).is_some_and(|link| link.is(reason));
         if reason == Reason::OutsideSubnets && !has_condition {
             message = with_command(&message, &service.service, None);

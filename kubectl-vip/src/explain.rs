@@ -70,7 +70,7 @@ pub(crate) async fn run(args: &Args<'_>, options: &ExplainOptions) -> Result<Exi
         targets.truncate(MAX_CONNECTIONS);
     }
     let connections = join_all(targets.into_iter().map(connect)).await;
-    // Version 0.4.0 writes no Ready condition, and reports an address in a foreign subnet only in `doctor`.
+    // There is no Ready condition where no node may write. Only `doctor` then names a foreign subnet.
     if service.service.ready().is_none() || connections.iter().any(|connection| !connection.ok) {
         match ask_doctor(args, &facts, &service, &chain).await {
             Ok(findings) => service.findings = findings,

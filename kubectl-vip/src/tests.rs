@@ -60,7 +60,7 @@ default/web has no broken link.
     let mut cluster = Cluster::healthy();
     assert_eq!(explained(&cluster.facts()), expected);
     assert!(Status::new(&cluster.facts()).is_well());
-    // As 0.4.0 leaves it.
+    // As the original kube-vip leaves it.
     cluster.services[0]["status"]["conditions"] = Value::Null;
     assert_eq!(
         explained(&cluster.facts()),

@@ -18,7 +18,7 @@ spec:
     - sourceLabels: [__meta_kubernetes_pod_container_port_name]
       regex: monitoring
       action: drop
-    # The job of the PodMonitor kube-vip, which this file had up to 0.6.0. The series stay the same, also where that one is left.
+    # The manual documents this job, and the queries of users select by it. It would otherwise be named after the PodMonitor.
     - replacement: kube-system/kube-vip
       targetLabel: job
     - sourceLabels: [__meta_kubernetes_pod_ip, __meta_kubernetes_pod_annotation_prometheus_io_port]

@@ -38,7 +38,7 @@ pub enum LogLevel {
 }
 
 impl LogLevel {
-    /// Converts kube-vip's `vip_loglevel`: -4 debug, 0 info, 4 warn, 8 error. In older versions of kube-vip 5
+    /// Converts kube-vip's `vip_loglevel`: -4 debug, 0 info, 4 warn, 8 error. In older versions of the original, 5
     /// was the most verbose level; it stays debug, so that no log lines are lost.
     #[must_use]
     pub const fn from_kube_vip(number: i32) -> Self {

@@ -210,7 +210,7 @@ async fn edits_while_no_provider_runs_take_effect_only_with_a_record() -> Result
     let older = scene.expose("older").await?;
     scene.has(&older, &["198.51.100.9"]).await?;
     scene.stop().await?;
-    // As after 0.4.0, nothing shows which field was edited, so that Service keeps its address.
+    // As on a Service that 0.4.0 has stored, nothing shows which field was edited, so that Service keeps its address.
     older.change(&json!({"metadata": {"annotations": {ALLOCATION: null}}})).await?;
     older.change(&json!({"spec": {"loadBalancerIP": "198.51.100.14"}})).await?;
     recorded.change(&json!({"spec": {"ipFamilyPolicy": "RequireDualStack"}})).await?;

@@ -5,8 +5,8 @@
 //!   Api: Service, Lease <--- requests ---> ClusterIdentity (real) --- name of the group ---> HelloElection (real)
 //! ```
 //!
-//! All Services are one group with one address. Some runs have a node of version 0.1.0, which reads the Service once a
-//! minute and knows no note. Others begin with the Lease of another cluster, or roll from version 0.3.0 and back.
+//! All Services are one group with one address. Some runs have a node that may not use the Lease: it reads the Service once a
+//! minute and knows no note. Others begin with the Lease of another cluster, or have notes as 0.3.0 has stored them, without a Lease UID.
 
 #![expect(clippy::indexing_slicing, reason = "nodes are numbered and never removed")]
 
@@ -35,7 +35,7 @@ const FAULT_WINDOW: (Duration, Duration) = (Duration::from_secs(10), Duration::f
 const END: Duration = Duration::from_secs(180);
 /// Longest time with two owners after an accident: a hello of an idle node, a check, a write, and another hello.
 const LONGEST_OVERLAP: Duration = Duration::from_secs(3);
-/// How often a node of version 0.1.0 reads the Service.
+/// How often a node without the note reads the Service.
 const OLD_INTERVAL: Duration = Duration::from_secs(60);
 /// Time between two steps of maintenance.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(10);
@@ -75,11 +75,11 @@ enum Plot {
     ServiceReplaced,
     /// The Lease is deleted or edited as well, and processes are restarted.
     Accidents,
-    /// One node has version 0.1.0.
+    /// One node knows no note.
     MixedVersions,
     /// The Lease was copied from another cluster before the first start: no node uses that identity.
     RestoredElsewhere,
-    /// Nodes roll from version 0.3.0 and back, the Lease is deleted, and etcd is restored: the identity stays.
+    /// Notes lack the Lease UID at times, the Lease is deleted, and etcd is restored: the identity stays.
     Maintenance,
 }
 
@@ -91,7 +91,7 @@ enum SimEvent {
     Wakes(usize, u64),
     /// The API server has handled a request of a process.
     Answers(usize, u64, Output),
-    /// A node of version 0.1.0 reads the Service.
+    /// A node without the note reads the Service.
     OldReads(usize, u64),
     /// The owner renews the Lease.
     Renews,
@@ -146,7 +146,7 @@ struct Run {
     outcome: Outcome,
 }
 
-/// Plays the run that `seed` stands for. Without `notes` all nodes do what version 0.1.0 did.
+/// Plays the run that `seed` stands for. Without `notes` all nodes follow the Service.
 ///
 /// # Errors
 /// Something happened that must not.
@@ -227,7 +227,7 @@ impl Run {
 
     fn plan_accidents(&mut self) {
         let (begin, end) = FAULT_WINDOW;
-        // A node of version 0.1.0 may use a UID that is outdated already, which nobody can know.
+        // A node without the note may use a UID that is outdated already, which nobody can know.
         let most = if self.plot == Plot::MixedVersions { 1 } else { 3 };
         for _ in 0..self.rng.between(1, most) {
             let at = begin + self.rng.time(end.saturating_sub(begin));
@@ -265,7 +265,7 @@ impl Run {
         }
     }
 
-    /// Returns whether a node is newer than version 0.3.0, which neither reads nor changes the Lease UID in the note.
+    /// Returns whether a node reads and writes the Lease UID in the note. The others leave notes as 0.3.0 has stored them.
     fn knows_lease_uid(&self, who: usize) -> bool {
         let node = &self.nodes[who];
         node.identity.is_some() && (self.plot != Plot::Maintenance || node.life == 1)
@@ -386,7 +386,7 @@ impl Run {
         self.write_lease(note);
     }
 
-    /// The owner notes what it knows, and version 0.1.0 keeps what is there.
+    /// The owner notes what it knows, and one without the note keeps what is there.
     fn renew_lease(&mut self) {
         let Some(owner) = self.owners().next() else { return };
         let node = &self.nodes[owner];
@@ -437,7 +437,7 @@ impl Run {
         self.plan_wake(who);
     }
 
-    /// Version 0.1.0: the Service counts, whatever it is now.
+    /// Without the note the Service counts, whatever it is now.
     fn old_reads(&mut self, who: usize) {
         let life = self.nodes[who].life;
         if self.nodes[who].identity.is_some() {
@@ -568,7 +568,7 @@ impl Run {
             let since = *self.two_owners_since.get_or_insert(self.now);
             let overlap = self.now.saturating_sub(since);
             self.outcome.overlap = self.outcome.overlap.max(overlap);
-            // Nodes of version 0.1.0 notice another Service only when they read it.
+            // Nodes without the note notice another Service only when they read it.
             let longest = match self.plot {
                 Plot::ServiceReplaced | Plot::RestoredElsewhere => Duration::ZERO,
                 Plot::Accidents | Plot::MixedVersions | Plot::Maintenance => LONGEST_OVERLAP,

@@ -1,6 +1,6 @@
 //! The real election on nodes that see an edit seconds apart. The edit moves all addresses to groups of other names.
 //!
-//! Some nodes behave like version 0.3.0 until they see it, as in a rolling upgrade, and one node may lose its power meanwhile. A
+//! Some nodes know no rivals until they see it, because E56 has to work if only one side follows it, and one node may lose its power meanwhile. A
 //! frame takes one step, and in half of the runs some are lost. In some runs the groups prefer a
 //! node, which has to get the addresses after a minute (E58).
 
@@ -49,7 +49,7 @@ const LONGEST_GAP: Duration = Duration::from_secs(4);
 const PROBE_ROUND: Duration = Duration::from_millis(40);
 const DEFAULT_GROUP: &str = "lease:kube-system/plndr-svcs-lock";
 
-/// Which nodes behave like version 0.3.0.
+/// Which nodes know no rivals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OldNodes {
     /// Some, until they see the edit.
@@ -229,7 +229,7 @@ impl Node {
 
     fn install(&mut self, now: Time) {
         let before = std::mem::take(&mut self.vips);
-        // Version 0.3.0 assumes on every node that kube-proxy may be what answers, and so knows no rivals.
+        // A node knows no rivals if its kube-proxy may be what answers.
         let mut installed =
             InstalledGroups { answers_for_all_services: self.is_old, ..InstalledGroups::default() };
         for (id, group) in &self.election.ownership().groups {

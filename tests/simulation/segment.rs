@@ -99,10 +99,10 @@ pub struct Circumstances {
 /// The fence times of the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FenceTimes {
-    /// All have the short one, as with a load balancer, or in version 0.5.0.
+    /// All have the short one, as with a load balancer.
     Short,
-    /// All have the long one. In every third run each other node has the short one, as during an upgrade from 0.5.0.
-    /// In another third each other node has the fence and the hellos of 0.6.0.
+    /// All have the long one. In every third run each other node has the short one, as while a load balancer is added.
+    /// In another third each other node has a fence that does not yield, as on Linux before 5.4.
     Drawn,
 }
 
@@ -397,8 +397,8 @@ impl Run {
             let is_old = seed % 3 == 1 && who % 2 == 1;
             if circumstances.fence_times == FenceTimes::Drawn && !is_old {
                 node.fence_time = fence_time(node.interval);
-                let is_0_6_0 = seed % 3 == 2 && who % 2 == 1;
-                node.kernel.yields_at = (!is_0_6_0).then_some(Duration::ZERO);
+                let has_old_kernel = seed % 3 == 2 && who % 2 == 1;
+                node.kernel.yields_at = (!has_old_kernel).then_some(Duration::ZERO);
             }
         }
         if scene.plot == FaultPlan::Cut && circumstances.fence_times == FenceTimes::Drawn {

@@ -11,8 +11,8 @@
 //! A backup tool may copy the Lease into another cluster. So the note names the UID of its Lease, and counts on no other.
 //! A snapshot of etcd keeps all UIDs, and with them the identity.
 //!
-//! Nodes with different identities would own the same addresses. Hellos show who uses which: nodes of version 0.1.0
-//! follow the Service, and where one of them is heard after the Service was replaced, the note follows as well.
+//! Nodes with different identities would own the same addresses. Hellos show who uses which: a node follows the Service if it
+//! may not write the Lease, or has met three conflicts. Where such a node is heard after the Service was replaced, the note follows as well.
 
 use crate::model::hello::{GroupId, GroupName};
 use std::collections::BTreeSet;
@@ -96,7 +96,8 @@ pub struct LeaseNote {
     pub uid: Option<String>,
     /// UID of the Lease itself.
     pub lease_uid: Option<String>,
-    /// Text of [`types::annotations::LEASE_UID`]. Versions up to 0.3.0 write none, and a new Lease gets it with its first update.
+    /// Text of [`types::annotations::LEASE_UID`]. A new Lease gets it with its first update, and so does one that a release up to
+    /// 0.3.0 has stored.
     pub noted_on: Option<String>,
 }
 

@@ -11,7 +11,7 @@
 //! order does not depend on who owns the VIP, so a move inside a ring changes no next hop. For a layer 2 VIP a ring exists
 //! only while there is a former owner. Where routers spread connections over the nodes it always exists, because any
 //! change of their next hops moves connections. So it does with direct server return, whose nodes call themselves former owners: an
-//! owner of any version joins those.
+//! owner without direct server return joins those.
 //!
 //! One packet that reaches a node without rules resets its connection. So a node installs its rules before it joins a
 //! ring, and keeps them for a while after it has left. Nothing here has an influence on who owns a VIP.

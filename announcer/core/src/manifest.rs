@@ -31,8 +31,7 @@ impl ObjectNames {
         if services { Self::Services } else { Self::ControlPlane }
     }
 
-    /// Returns the ServiceAccounts that get the roles. The pods of `manifests/k3s.sh` use `kube-vip-cp`,
-    /// as do DaemonSets for the control plane that 0.6.0 has printed.
+    /// Returns the ServiceAccounts that get the roles. The pods of `manifests/k3s.sh` use `kube-vip-cp`.
     const fn bound_accounts(self) -> &'static [&'static str] {
         match self {
             Self::Services => &[SERVICE_ACCOUNT],

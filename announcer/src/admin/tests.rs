@@ -185,7 +185,7 @@ fn owner_on_another_segment_is_unknown() {
 }
 
 #[test]
-fn status_of_older_version_is_parsed() {
+fn status_without_optional_parts_is_parsed() {
     let answer = r#"{"node": "n1", "instance": "svc", "interfaces": [], "groups": [], "members": [], "notes": []}"#;
     let status: Status = serde_json::from_str(answer).unwrap();
     assert_eq!(status::render_status(&status), "No VIPs.\n");

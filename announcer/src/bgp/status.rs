@@ -42,7 +42,7 @@ pub struct PeerStatus {
     pub hold_seconds: Option<u64>,
     /// Whether graceful restart is negotiated: the peer keeps our routes after a crash of this process.
     pub graceful_restart: bool,
-    /// State of BFD; `None` if it is not configured, and from versions before 0.5.0.
+    /// State of BFD; `None` if it is not configured.
     #[serde(default)]
     pub bfd: Option<BfdStatus>,
     /// Number of received prefixes, which are not used; counted up to 100,000.

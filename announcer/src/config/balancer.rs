@@ -181,7 +181,7 @@ fn read_balancer(fields: &mut Fields<'_>, overrides: Overrides) -> Option<LoadBa
         .take_value_with_place("backends")
         .map(|(value, place)| place.read_list(fields.options, value, read_backend));
     let backends = overrides.backends.clone().or(listed).unwrap_or_default();
-    // Older versions printed such an entry where no load balancer was wanted.
+    // The original kube-vip printed such an entry where no load balancer was wanted.
     let is_unused = backends.is_empty() && fields.options.errors.len() == errors_before;
     let port = match overrides.port {
         _ if is_unused => fields.take_parsed("port", |_| Ok(0)),

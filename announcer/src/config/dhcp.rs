@@ -1,4 +1,4 @@
-//! Settings of DHCP. Invalid values of the two that 0.1.0 ignored are warnings.
+//! Settings of DHCP. An invalid mode or number of attempts is only a warning, because files and manifests that work today may have one.
 
 use announcer_core::dhcp::options::{DDNS, DHCP_ATTEMPTS, DHCP_MODE, DHCP_NODE_MAC};
 use announcer_core::dns::options::parse_dns_mode;

@@ -125,7 +125,7 @@ impl Fields<'_> {
         found.pop()
     }
 
-    /// Returns whether `key` has a value. Older versions printed what was not set as `null` or `""`.
+    /// Returns whether `key` has a value. The original kube-vip printed what was not set as `null` or `""`.
     pub(super) fn has(&self, key: &str) -> bool {
         self.entries.iter().any(|(name, value)| name.eq_ignore_ascii_case(key) && is_set(value))
     }
@@ -228,7 +228,7 @@ impl Fields<'_> {
         Some((value, Place { path: format!("{}.{written}", self.path), file: self.file.clone() }))
     }
 
-    /// Warns about `key`, which older versions accepted and ignored, unless it has the value that they printed for "not set".
+    /// Warns about `key`, which older versions of the original kube-vip accepted and ignored, unless it has the value that they printed for "not set".
     pub(super) fn warn_if_set(&mut self, key: &str) {
         if let Some((key, _)) = self.take(key).filter(|(_, value)| is_set(value) && *value != 0) {
             self.warn(&key, "it has no effect, and never had one");

@@ -47,7 +47,7 @@ pub(super) enum FileFormat {
     Missing,
     /// It has no keys.
     Empty,
-    /// That of kube-vip 0.1 to 0.3.
+    /// That of the original kube-vip 0.1 to 0.3.
     First,
     /// That of later versions.
     Current,
@@ -83,14 +83,14 @@ pub(super) fn apply_config_file(
     }
 }
 
-/// Keys that kube-vip 0.1 to 0.3 printed and never used outside a cluster.
+/// Keys that the original kube-vip 0.1 to 0.3 printed and never used outside a cluster.
 const ALWAYS_IGNORED: [&str; 2] = ["addPeersAsBackends", "enableLoadBalancer"];
 /// Keys of those versions that later ones do not have.
 const FORMER_KEYS: [&str; 3] = ["BGPConfig.IPv6", "BGPConfig.NextHop", "Peers"];
 /// Begins a key that only holds YAML anchors, as in Compose files.
 const ANCHOR_PREFIX: &str = "x-";
 
-/// Adds a file of kube-vip 0.1 to 0.3. Those versions passed over unknown keys, and printed all others, with zero for "not set".
+/// Adds a file of the original kube-vip 0.1 to 0.3. Those versions passed over unknown keys, and printed all others, with zero for "not set".
 fn merge_first_format(
     options: &mut ParsedSettings,
     table: &[Setting],

@@ -1,4 +1,4 @@
-//! Options of a host outside a cluster, and the configuration file of kube-vip 0.1 to 0.3 that has them.
+//! Options of a host outside a cluster, and the configuration file of the original kube-vip 0.1 to 0.3 that has them.
 
 use crate::config::control_plane::ADDRESS;
 use crate::config::fields::{Fields, nested_value};
@@ -78,7 +78,7 @@ pub fn start_arguments(arguments: &[String]) -> (Vec<String>, bool) {
     (translated, names_file)
 }
 
-/// Returns whether the `entries` of a file are in the format of kube-vip 0.1 to 0.3. Later versions know `singleNode`, and
+/// Returns whether the `entries` of a file are in the format of the original kube-vip 0.1 to 0.3. Its later versions know `singleNode`, and
 /// ignore it; so it counts only for `start -c`.
 pub(super) fn is_first_format(entries: &[(String, Value)], env: &Environment) -> bool {
     let has_content = |value: &Value| match value {
@@ -95,7 +95,7 @@ pub(super) fn is_first_format(entries: &[(String, Value)], env: &Environment) ->
     })
 }
 
-/// Returns whether `setting` has a value; older versions printed an empty object for none.
+/// Returns whether `setting` has a value; the original kube-vip printed an empty object for none.
 pub(super) fn is_set(options: &ParsedSettings, setting: &Setting) -> bool {
     options.text(setting).is_some_and(|text| text != "{}")
 }
@@ -156,7 +156,7 @@ pub(super) fn config(
     Some(config)
 }
 
-/// Returns whether the other settings cannot work with peers. kube-vip 0.3 wrote `vip_localpeer` into manifests for clusters, and
+/// Returns whether the other settings cannot work with peers. The original kube-vip 0.3 wrote `vip_localpeer` into manifests for clusters, and
 /// its `manager` ignored that.
 fn needs_cluster(options: &mut ParsedSettings, disable_vip: bool) -> bool {
     let lacks_address = !disable_vip && !has_vip(options);
@@ -180,7 +180,7 @@ fn remote_peers(options: &mut ParsedSettings) -> Vec<Peer> {
 }
 
 fn read_local_peer(fields: &mut Fields<'_>) -> Option<Peer> {
-    // Older versions printed a peer that is not set like this.
+    // The original kube-vip printed a peer that is not set like this.
     if !fields.has("id") && !fields.has("address") {
         let _ = ["id", "address", "port"].map(|key| fields.take_parsed(key, |_| Ok(())));
         return None;

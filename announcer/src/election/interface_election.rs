@@ -365,7 +365,7 @@ impl InterfaceElection {
             _ => Ok(()),
         };
         let mut sent = socket.send(&frame).and(opened);
-        // A network may drop multicast by the IP address, too. The frame above is for versions that receive no other.
+        // A network may drop multicast by the IP address, too. The frame above is the only one in a cluster, and to an IPv6 peer.
         if let (Output::SendHello { hello, to: Some(mac) }, Some(peers)) = (&output, &self.unicast)
         {
             let to_peer = |ip| codec.encode_hello(hello, Some(*mac), ip, source);

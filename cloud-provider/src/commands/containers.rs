@@ -114,7 +114,7 @@ impl ProgramContainer {
     }
 
     /// Reads the settings for Services; `None` if it announces none. This is only for a process that
-    /// cannot be asked for its [`types::node_summary`], such as one before 0.6.0.
+    /// cannot be asked for its [`types::node_summary`], such as the original kube-vip, or a pod that does not answer.
     #[must_use]
     pub fn guess_service_settings(&self) -> Option<ServiceSettings> {
         let is_service_command = words(&self.spec).any(|word| word == "service");

@@ -38,7 +38,7 @@ pub(super) fn add_service(diagnosis: &Diagnosis<'_>, subject: &Subject<'_>, chai
         Link::ok(format!("type LoadBalancer, ports {}", short_list(&service.ports)))
     };
     chain.add(LinkName::Service, link);
-    // 0.4.0 does not report it, and the condition has room for only one problem.
+    // The condition has room for only one problem.
     if let Some(message) = &service.options.misspelt_annotation {
         chain.add(
             LinkName::Service,

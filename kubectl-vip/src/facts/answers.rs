@@ -15,7 +15,6 @@ pub(crate) struct Answers {
     pub(crate) ready: Option<Result<(), String>>,
     pub(crate) status: Option<NodeStatus>,
     pub(crate) bgp: Option<BgpStatus>,
-    /// Also `None` before 0.6.0.
     pub(crate) summary: Option<NodeSummary>,
     /// Why an answer is missing.
     pub(crate) silence: Option<String>,

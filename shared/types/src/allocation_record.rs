@@ -2,8 +2,8 @@
 //! for a Service, and how they were chosen. A field that differs from it has been edited, whether
 //! or not a provider was running at that time.
 //!
-//! Versions up to 0.4.0 neither write nor update it. A Service without a record for its addresses
-//! keeps them.
+//! Services that the original's provider or a release up to 0.4.0 has stored have none, or an outdated one. A Service
+//! without a record for its addresses keeps them.
 
 use crate::address::{AddressRequest, Family, Vip, format_address_list, parse_address_list};
 use crate::annotations::ALLOCATION;
@@ -42,7 +42,7 @@ pub struct AllocationRecord {
 /// Whether a user asks for addresses that the provider has written, too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum UserRequest {
-    /// Only the user or only the provider has written the addresses, or the record is from before 0.7.0.
+    /// Only the user or only the provider has written the addresses, or a release before 0.7.0 has stored the record.
     #[default]
     Unrecorded,
     /// The provider's field will stay behind when the user's is removed.
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn last_of_several_uids_counts() {
-        // 0.7.0 appends one with each cleanup after a restore.
+        // Records that 0.7.0 has stored have one for each cleanup after a restore.
         let record = AllocationRecord::parse("addresses=192.0.2.7;served=old;served=new").unwrap();
         assert_eq!(record.served_uid.as_deref(), Some("new"));
     }

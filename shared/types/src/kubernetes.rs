@@ -414,7 +414,7 @@ impl Service {
     }
 
     /// Returns the addresses of [`Self::pool_record`] that it still has, by its status or by the mark of
-    /// the cloud provider. 0.4.0 changes the addresses and leaves the record.
+    /// the cloud provider. On a stored Service, 0.4.0 may have changed the addresses and left the record.
     pub fn recorded_vips(&self) -> impl Iterator<Item = Vip> {
         let vips = self.pool_record().into_iter().flat_map(|record| &record.vips);
         vips.copied().filter(|vip| {
@@ -749,7 +749,7 @@ impl Role {
 pub enum Access {
     /// All checks have passed for some time.
     Confirmed,
-    /// Neither of the others; also of versions up to 0.3.0, which do not check.
+    /// Neither of the others; the checks have just begun to pass or to fail.
     #[default]
     Unsure,
     /// A check has failed for some time.

@@ -34,7 +34,7 @@ pub struct Status {
     pub groups: Vec<VipGroupStatus>,
     /// Other nodes whose hellos were received, by interface and name.
     pub members: Vec<MemberStatus>,
-    /// All Services of type LoadBalancer that the process watches, by namespace and name. Missing before 0.2.0.
+    /// All Services of type LoadBalancer that the process watches, by namespace and name.
     #[serde(default)]
     pub services: Vec<ServiceStatus>,
     /// Addresses that every node which can serve them announces by routes, without an owner.
@@ -43,7 +43,7 @@ pub struct Status {
     /// Addresses of named pools and of subnets that only some nodes have, with their candidates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub candidates: Vec<CandidatesStatus>,
-    /// By interface, the nodes whose subnets show that they are on another segment. Missing before 0.8.0.
+    /// By interface, the nodes whose subnets show that they are on another segment.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub remote_nodes: BTreeMap<String, BTreeSet<String>>,
     /// Connections that are still served through former owners of their VIPs.

@@ -1,4 +1,4 @@
-//! FORMAT: what kube-vip answers at `/summary`, since 0.6.0. Unlike `/status` it does not list all
+//! FORMAT: what kube-vip answers at `/summary`. Unlike `/status` it does not list all
 //! Services, so `check` and the plugin can ask many nodes.
 
 use crate::placement::settings::ServiceSettings;

@@ -1,4 +1,4 @@
-//! The file for Hetzner Cloud of 0.2.0 against a cloud that does one action at a time, in modelled time.
+//! The file for Hetzner Cloud, as users of 0.2.0 still have it, against a cloud that does one action at a time, in modelled time.
 
 use announcer_core::cloud::api_file::{ApiFile, FileCloud};
 use anyhow::{Context, Result, anyhow, ensure};

@@ -115,7 +115,7 @@ async fn rollout_moves_nothing_and_leaves_one_owner_beside_the_last_release() ->
     let healthy_clients = connect_to(&segment, healthy, "n1").await?;
     let of_healthy = AddressRecorder::start(&segment, &[healthy]).await?;
 
-    // A new node takes what no older one would announce, and they leave it there.
+    // A node without the prefix takes the address of a Service whose pods are not on n1, and both versions leave it there.
     replace(&mut segment, "n2", None).await?;
     expose_local(&segment, "without-prefix", 101, &["n2", "n3"]).await?;
     let other_clients = connect_to(&segment, other, "n2").await?;

@@ -1,4 +1,4 @@
-//! Raft peers are rolled from a released version to this one and back, one after the other.
+//! Raft peers are rolled from the last release to this one and back, one after the other.
 
 use anyhow::{Context, Result, ensure};
 use std::net::{IpAddr, SocketAddr};

@@ -90,7 +90,7 @@ pub(super) struct Kernel {
     pub(super) live_until: Duration,
     /// Whether it answers for a process that restarts: until another host is heard with one of the addresses.
     pub(super) left_open: bool,
-    /// From then on the same holds for a process that is silent; `None` for the fence of versions up to 0.6.0.
+    /// From then on the same holds for a process that is silent; `None` for a fence that does not yield.
     pub(super) yields_at: Option<Duration>,
 }
 

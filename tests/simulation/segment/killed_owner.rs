@@ -1,5 +1,5 @@
-//! Invariant 12: an owner that is killed with what it serves is replaced at once, but only if its fence yields. So beside nodes of
-//! 0.6.0, too, never two kernels go on answering (E34).
+//! Invariant 12: an owner that is killed with what it serves is replaced at once, but only if its fence yields. So beside nodes whose
+//! fence does not, never two kernels go on answering (E34).
 
 use super::Run;
 use super::network::only;

@@ -267,7 +267,7 @@ impl Run {
     /// A frame reaches a host.
     pub(super) fn arrive(&mut self, to: usize, frame: &Frame) {
         let now = self.now;
-        let has_flag = self.has_yielding_fence(frame.from) && self.has_yielding_fence(to);
+        let has_flag = self.has_yielding_fence(frame.from);
         let Some(node) = self.nodes.get_mut(to) else { return self.other_host_hears(to, frame) };
         if !node.is_up() {
             return;
@@ -275,7 +275,7 @@ impl Run {
         let mac = super::network::mac_of(frame.from);
         let input = match &frame.said {
             Said::Hello(hello) => {
-                // Version 0.6.0 neither sends this flag nor reads it.
+                // The model of the kernel decides whether the fence yields.
                 let fence_yields = hello.fence_yields && has_flag;
                 let hello = Hello { fence_yields, ..hello.clone() };
                 Input::HelloReceived { hello, mac, is_unicast: frame.to.is_some() }

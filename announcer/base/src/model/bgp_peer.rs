@@ -39,7 +39,7 @@ impl fmt::Display for PeerName {
 
 /// Hold time unless the user sets one. Without BFD, routers send a lost node its share of the traffic for so long.
 pub const DEFAULT_HOLD_TIME: Duration = Duration::from_secs(9);
-/// Hold time for a router that does not work with the default. Versions up to 0.5.0 offer it to all.
+/// Hold time for a router that has refused the default, as one with a higher minimum does.
 pub const FALLBACK_HOLD_TIME: Duration = Duration::from_secs(30);
 
 /// A BGP session as this node opens it.

@@ -205,7 +205,7 @@ fn nodes_in_subnet(
     if are_all_silent || !cluster.subnets.is_live(subnet, scope) {
         return None;
     }
-    // A neighbor of an older version publishes nothing, and takes itself for a candidate.
+    // A neighbor that has not published its subnets yet takes itself for a candidate.
     let unknown = once_heard.keys().filter(|node| !cluster.subnets.has_published(node));
     Some(nodes.into_iter().chain(unknown).cloned().collect())
 }

@@ -27,7 +27,7 @@ pub type NodeAddresses = BTreeMap<NodeAddress, NodeAddressKind>;
 pub struct ControlPlaneRecord {
     /// The node that has the addresses.
     pub owner: Option<NodeName>,
-    /// The ports that kube-vip uses or checks there. Versions up to 0.4.0 record none.
+    /// The ports that kube-vip uses or checks there. Empty while the Lease is as a release up to 0.4.0 has stored it.
     pub ports: BTreeSet<ServicePort>,
 }
 

@@ -85,7 +85,7 @@ impl Written {
         let (applied, recorded) = (service.options.applied, record.as_ref());
         let mac = recorded.filter(|_| !applied.hwaddr).map(|record| record.mac.to_string());
         let addresses = recorded.filter(|_| !applied.requested_ip).and_then(address_list);
-        // The records of 0.2.0 have no list.
+        // Services still have records that 0.2.0 has stored, without the list `written=`.
         let is_derived =
             record.as_ref().is_some_and(|record| record.mac == derived_mac(&service.uid));
         Self {

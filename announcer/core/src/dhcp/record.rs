@@ -44,7 +44,7 @@ pub struct DhcpLeaseRecord {
     pub client_name: Option<String>,
     /// [`ClientSpec::is_known_by_mac`], which stays as the first lease had it.
     pub is_known_by_mac: bool,
-    /// [`ClientSpec::network`] when the server last answered; 0.2.0 does not record it.
+    /// [`ClientSpec::network`] when the server last answered; `None` in a record that 0.2.0 has stored.
     pub network: Option<String>,
     /// Unix time before which no node asks again for an address that was lost; zero if none was.
     pub retry_at: u64,

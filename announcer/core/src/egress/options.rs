@@ -33,7 +33,7 @@ define_settings! {
     ];
 }
 
-/// Reads the options. Invalid networks are only a warning: earlier versions have accepted any text.
+/// Reads the options. Invalid networks are only a warning: manifests that work today may have any text there.
 pub fn config(options: &mut ParsedSettings) -> EgressConfig {
     let [pod_networks, service_networks] = [&POD_NETWORKS, &SERVICE_NETWORKS].map(|option| {
         parse_networks(options.text(option).unwrap_or_default()).unwrap_or_else(|error| {

@@ -97,7 +97,7 @@ impl PlannedGroups {
         let Ok(interface) = resolver.interface(&choice) else {
             return HolderGroup::InterfaceMissing;
         };
-        // Not the name of a group of Services: a node of 0.2.0 could own that, and would not hold the leases.
+        // Nodes of the last release elect the holder of the leases under this name, too. With another there would be two.
         let ObjectKey { namespace, name } = &config.services_lease;
         let identity =
             GroupIdentity::Lease(ObjectKey::new(Arc::clone(namespace), format!("{name}/dhcp")));

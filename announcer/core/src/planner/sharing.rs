@@ -111,7 +111,7 @@ impl<'a> Requester<'a> {
             self.has_ports_on(vip)
         };
         let has_address = self.service.has_in_status(vip);
-        // Up to 0.2.0, a Service without endpoints kept its status while another one was served on its port.
+        // A Service without endpoints may still have a status that 0.2.0 has stored, while another one is served on its port.
         let may_be_outdated = has_ports && self.nodes.is_none();
         (!has_ports, !has_address, self.is_followed, may_be_outdated, self.rank(vip))
     }

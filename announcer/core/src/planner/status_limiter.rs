@@ -123,7 +123,7 @@ impl RewriteLimiter {
 /// Time after which the status of a refused Service is removed again.
 const REMOVAL_PERIOD: Duration = Duration::from_secs(600);
 
-/// Removes the status of a refused Service once. During a rolling upgrade its owner may be of a version that does not refuse
+/// Removes the status of a refused Service once. During a migration its owner may be the original kube-vip, which does not refuse
 /// it, and writes it again.
 #[derive(Debug, Default)]
 pub(super) struct RemovalLimiter {

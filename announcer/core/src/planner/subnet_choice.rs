@@ -3,7 +3,7 @@
 //! prefix that lingers on one node must not take the IPv4 address away.
 //!
 //! Such Services have a group that is named after an address or a DNS name, so the choice renames nothing. It changes only the
-//! candidates, and nodes of versions before 0.8.0 still agree on the owner.
+//! candidates, and nodes that see the pods at different moments still agree on the owner.
 
 use crate::model::announcement::Announcement;
 use crate::model::candidates::is_neighbor;
@@ -117,7 +117,7 @@ impl<'a, 'f> SubnetChooser<'a, 'f> {
             if !services.iter().all(|service| service.has_address_for(&other)) {
                 rating = rating.at_most(Served::Some);
             }
-            // Among equals the first stays, which is the one that older nodes choose.
+            // Among equals the first stays, so that all nodes choose the same.
             if rating > best_rating {
                 best_rating = rating;
                 best = other;

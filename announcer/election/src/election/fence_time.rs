@@ -17,7 +17,7 @@ pub fn fence_time(interval: Duration) -> Duration {
     pause.max(short_fence_time(interval))
 }
 
-/// Returns the fence time of a process that serves connections itself. Versions up to 0.5.0 have no other.
+/// Returns the fence time of a process that serves connections itself, as a load balancer does.
 #[must_use]
 pub fn short_fence_time(interval: Duration) -> Duration {
     MIN_FENCE_TIME.max(interval.saturating_mul(MIN_FENCE_HELLOS))

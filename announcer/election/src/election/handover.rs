@@ -209,7 +209,7 @@ impl HelloElection {
     }
 
     /// Returns whether this node is drained, and `node` with this `health` can take its Services (E28). Ranks do not depend on that,
-    /// so they are those of older versions.
+    /// because the other nodes have to compute the same ones.
     pub(super) fn drains_to(&self, node: &NodeName, health: NodeHealthByRole, role: Role) -> bool {
         role == Role::Services
             && self.desired.drain_targets.contains(node)

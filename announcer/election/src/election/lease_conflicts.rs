@@ -126,8 +126,8 @@ impl HelloElection {
         }
     }
 
-    /// Returns whether `node`, the Lease holder of an owned layer 2 group, is on another segment and may not have the group. Up to version
-    /// 0.3.0 nodes take the addresses of other subnets, too, where no client reaches them (E38).
+    /// Returns whether `node`, the Lease holder of an owned layer 2 group, is on another segment and may not have the group. That is so
+    /// when it has lost its pod or left the pool. No client of this segment would reach the addresses there (E38).
     fn is_in_wrong_segment(&self, group_id: GroupId, node: &NodeName) -> bool {
         let Some(group) = self.desired.groups.get(&group_id) else { return false };
         group.role == Role::Services

@@ -1,6 +1,6 @@
 //! Provisional ownership. A node that hears nobody cannot tell whether the owner is lost or it is cut off itself. It answers,
 //! in case there are clients on its side, but claims the group in an epoch that loses against every other one: in hellos, in
-//! Leases and in the raft log, also where earlier versions read them. So its return takes nothing from an owner.
+//! Leases and in the raft log. So its return takes nothing from an owner.
 
 use crate::election::{GroupState, HelloElection};
 use crate::model::hello::GroupId;

@@ -1,7 +1,7 @@
 //! One owner for an address that nodes put into different groups, as they do during a rollout, or until all have seen an edit.
 //!
 //! Each of those groups has an owner, and hellos do not say which addresses a group has. So ARP and NDP decide. A *rival* is a member that
-//! is heard with an address although it claims only other groups. It need not know these rules, so it may be of any version.
+//! is heard with an address although it claims only other groups. It need not follow these rules itself.
 
 use crate::election::HelloElection;
 use crate::election::failure_detector::MAX_TIMEOUT;

@@ -4,7 +4,7 @@ use crate::config::{ConfigFile, DaemonConfig, parse_config};
 use announcer_core::balancer::{Algorithm, Backends, CheckKind, Protocol, ProxyProtocol};
 use std::time::Duration;
 
-/// A file with keys as the documentation of kube-vip 0.1 spells them.
+/// A file with keys as the documentation of the original kube-vip 0.1 spells them.
 const CAMEL_CASE: &str = "\
 localPeer: {id: b, address: 192.0.2.12, port: 10000}
 remotePeers:
@@ -204,7 +204,10 @@ fn local_peer_in_a_cluster_manifest_is_ignored() {
     let services = [local_peer, ("svc_enable", "true"), ("vip_arp", "true")];
     assert!(read(&[], &services).unwrap().mode.standalone().is_none());
     let alone = [local_peer, ("vip_address", "192.0.2.40"), ("vip_arp", "true")];
-    assert!(read(&[], &alone).unwrap().mode.standalone().is_some(), "0.2.0 started with this");
+    assert!(
+        read(&[], &alone).unwrap().mode.standalone().is_some(),
+        "users of 0.2.0 still have such a file"
+    );
     let variables =
         services.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
     let start = crate::config::Environment { variables, is_start: true, ..Default::default() };

@@ -51,7 +51,7 @@ fn one_lease_elects_for_services_or_the_control_plane() {
     let same = "--controlplane --address=192.0.2.40 --services --servicesLeaseName=plndr-cp-lock";
     assert_eq!(lease(same), "plndr-cp-lock.services");
     let on_a_worker = "--services --servicesLeaseName=plndr-cp-lock";
-    assert_eq!(lease(on_a_worker), "plndr-cp-lock", "as up to 0.4.0");
+    assert_eq!(lease(on_a_worker), "plndr-cp-lock", "without the control plane the name is free");
     assert_eq!(lease(&format!("{on_a_worker} --controlPlaneServiceNamespaces=a")), lease(same));
 }
 

@@ -48,7 +48,7 @@ pub(crate) fn decide_with_annotation(
         write.label = Edit::Keep;
     }
     match add_missing_family(ipam, known, &wanted) {
-        // An older version has left that family out, and an upgrade changes no address.
+        // The Service was stored without that family, and an upgrade changes no address.
         Ok(Some(_))
             if matches!(known.origin(), AddressOrigin::New | AddressOrigin::OlderVersion(_)) =>
         {

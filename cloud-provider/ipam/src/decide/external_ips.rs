@@ -16,8 +16,8 @@ use types::pools::Pools;
 
 pub(crate) const FIELD: &str = "spec.externalIPs";
 
-/// Returns whether the field was edited since the provider has chosen the addresses. Services of 0.4.0
-/// have no record of it, so the upgrade moves none.
+/// Returns whether the field was edited since the provider has chosen the addresses. Services that 0.4.0 has
+/// stored have no record of it, so the upgrade moves none.
 pub(crate) fn has_edited_external_ips(service: &Service) -> bool {
     accepted_record(service).is_some_and(|current| {
         (current.is_from_pool || current.is_external)

@@ -158,8 +158,8 @@ fn choose_addresses(
     let mut addresses = adopted?;
     let Some(pool) = requested_vips(&addresses).find_map(|vip| pool_of(pools, service, vip)) else {
         let external = match external_addresses(ipam, known, pools) {
-            // Fall back to a pool. Earlier versions did not treat `spec.externalIPs` as a request, and
-            // manifests that have the field got an address from a pool there.
+            // Fall back to a pool, as the manual says. Many manifests have `spec.externalIPs` without meaning
+            // it as a request.
             Err(refusal)
                 if matches!(refusal.reason, Reason::StaticConflict | Reason::StaticInvalid) =>
             {
@@ -220,7 +220,7 @@ pub(crate) fn interface_annotation_edit(ipam: &IpamState, service: &Service) -> 
 /// Removes everything that this provider has set from a Service that it does not manage any more. The interface is
 /// removed only if it is the one configured for the namespace. What an applied manifest has stays.
 fn clean_up_write(ipam: &IpamState, service: &Service) -> Option<ServiceWrite> {
-    // Version 0.4.0 does not know the allocation record, so its clean-up leaves that annotation behind.
+    // A stored Service may have the allocation record alone: the clean-up of 0.4.0 left that annotation behind.
     if !has_provider_marks(service) {
         service.options.allocation_record.as_ref()?;
         return Some(ServiceWrite::remove_allocation_annotations(service));

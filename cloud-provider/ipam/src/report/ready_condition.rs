@@ -250,7 +250,7 @@ impl ReadyConditions {
             return match self.announcers {
                 Announcers::Stopped if is_announced => now(Some(announcer_stopped())),
                 Announcers::Stopped | Announcers::Unknown if says_stopped => now(present.cloned()),
-                // Nodes up to 0.4.0 write the status, and leave the condition.
+                // The original kube-vip writes the status, and leaves the condition.
                 _ if is_own => later(None),
                 _ => None,
             };

@@ -16,7 +16,7 @@ use types::reason::Reason;
 pub(crate) enum AddressOrigin {
     /// No provider has accepted what the fields have: the Service is new or edited, or both are empty.
     New,
-    /// A version up to 0.4.0 has written them. The record is derived from `metadata.managedFields`.
+    /// The Service is as a release up to 0.4.0 has stored it. The record is derived from `metadata.managedFields`.
     OlderVersion(AllocationRecord),
     /// A user asks for them.
     Requested(AllocationRecord),
@@ -208,7 +208,7 @@ pub(crate) fn accepted_vips(service: &Service) -> Vec<Vip> {
     }
     let mut addresses = service.requested_addresses().unwrap_or_default();
     if let Some(record) = accepted_record(service).or(service.allocation_record()) {
-        // After a rollback, 0.4.0 accepts an edit by copying it to the spec, and leaves the record.
+        // A stored Service may have an edit that 0.4.0 has accepted by copying it to the spec, without updating the record.
         let spec = service
             .load_balancer_ip
             .as_deref()

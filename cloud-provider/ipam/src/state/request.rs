@@ -74,7 +74,7 @@ fn format_request(service: &Service, pool: Option<PoolRequest<'_>>) -> String {
     if parts.is_empty() { NO_REQUEST.to_owned() } else { parts.join(";") }
 }
 
-/// Returns the request that the addresses were chosen for. `None` if that is unknown, as after version 0.3.0.
+/// Returns the request that the addresses were chosen for. `None` if that is unknown, as for a Service that 0.3.0 has stored.
 pub(crate) fn noted_request(service: &Service) -> Option<&str> {
     let has_other_annotation =
         allocated_from(service).is_some() || service.options.allocation_record.is_some();

@@ -49,8 +49,7 @@ impl fmt::Display for AnnounceMode {
     }
 }
 
-/// The word for [`PoolInterface::PreferSubnet`]. 0.4.0 takes it for the name of an interface that no
-/// node has, so the pool stays valid there, and the names after it apply.
+/// The word for [`PoolInterface::PreferSubnet`]. It stands among the names of interfaces, as stored ConfigMaps have it.
 pub const PREFER_SUBNET: &str = "prefer-subnet";
 
 /// The interface of a pool.

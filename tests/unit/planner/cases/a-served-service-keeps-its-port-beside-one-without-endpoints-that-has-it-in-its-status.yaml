@@ -1,5 +1,5 @@
 why: >-
-  Releases up to 0.2.0 left such statuses behind.
+  Services still have such statuses, which releases up to 0.2.0 have stored.
 steps:
   - given:
       - kind: Service

@@ -101,7 +101,7 @@ impl TableKind {
             Self::MacTranslation => "kube-vip.macs-",
             Self::LoopFilter => "kube-vip.loops-",
             Self::ShutdownResets => "kube-vip.resets-",
-            // 0.2.0 has "kube-vip.redirect-", and cannot replace a table that has no owner.
+            // In an upgrade or a rollback, the next process finds the table of the last release by this name.
             Self::Redirect => "kube-vip.nat-",
             Self::ConnectionCounters => "kube-vip.counters-",
             Self::SteeringA => "kube-vip.dsr.a-",

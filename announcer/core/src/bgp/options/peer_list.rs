@@ -258,7 +258,7 @@ fn split_outside_brackets(text: &str, separator: char) -> Vec<&str> {
 pub fn normalize_key(name: &str) -> String {
     let key = plain(name);
     match key.as_str() {
-        // The names of the original kube-vip, and of versions up to 0.6.0.
+        // The names in manifests of the original kube-vip. The manual documents `local_pref`, too.
         "bfdenabled" => "bfd".to_owned(),
         "localpref" => "localpreference".to_owned(),
         _ => key,

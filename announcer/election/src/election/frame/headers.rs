@@ -53,7 +53,7 @@ pub struct HelloFrame {
     pub source_mac: MacAddress,
     /// IPv4 address of the sender on this interface; 0.0.0.0 where it has none.
     pub source_ip: Ipv4Addr,
-    /// [`MULTICAST_GROUP`], or the address of a peer; versions up to 0.2.0 receive only the former.
+    /// [`MULTICAST_GROUP`], or the address of a peer outside a cluster.
     pub destination_ip: Ipv4Addr,
     /// Hello port, on which all nodes listen.
     pub port: u16,

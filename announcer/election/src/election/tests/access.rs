@@ -35,7 +35,7 @@ fn owner_without_access_yields_only_to_a_node_that_confirms_its_own() {
         let owner = network.owner();
         set_access(&mut network, owner, Access::Lost);
         network.run(SECOND * 3);
-        assert_eq!(network.owner(), owner, "the others are unsure, as older versions always are");
+        assert_eq!(network.owner(), owner, "the others are unsure, as between two checks");
         assert!(!withdraws_routes(&network, owner));
         let other = (owner + 1) % 3;
         set_access(&mut network, other, Access::Confirmed);

@@ -74,7 +74,7 @@ fn nodes_that_prefer_each_other_keep_the_group_for_a_minute_each() {
     }
 }
 
-/// As on a node that lacks the pool or its interface, or runs version 0.3.0.
+/// As on a node that lacks the pool or its interface.
 fn remove_groups(network: &mut SimulatedNetwork, number: usize) {
     network.set_desired(number, |desired| desired.groups = Arc::default());
 }

@@ -42,7 +42,7 @@ fn address_stays_with_its_owner_until_that_removes_it() {
     assert!(!events.iter().any(|event| matches!(event, ElectionEvent::AddressConflict { .. })));
     assert!(events.iter().any(|event| matches!(event, ElectionEvent::AddressInOtherGroup { .. })));
 
-    // As a node of version 0.4.0 does when it sees the edit.
+    // The owner sees the edit first.
     network.set_desired(owner, |desired| {
         let groups = Arc::make_mut(&mut desired.groups);
         Arc::make_mut(groups.get_mut(&default_group_id()).unwrap()).vips.clear();

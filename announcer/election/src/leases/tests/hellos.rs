@@ -107,7 +107,7 @@ fn heard_node_lease_is_renewed_slowly_and_never_expires() {
     assert!((18..=19).contains(&writes.len()), "{writes:?}");
     let duration = simulation.store.leases[&node_lease("n1")].record.duration;
     let longest = writes.windows(2).map(|pair| pair[1].at.since(pair[0].at)).max().unwrap();
-    // Nodes of version 0.1.0 and people see a Lease that is valid, even if some renewals fail.
+    // Nodes that do not hear this one, and people, see a Lease that is valid, even if some renewals fail.
     assert!(duration >= longest + Duration::from_secs(4), "{duration:?}");
 }
 
