@@ -9,7 +9,7 @@ permissions:
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    # It also builds two releases and the apply engine of Flux.
+    # It also builds each release and the apply engine of Flux.
     timeout-minutes: 240
     container:
       # The tests take routers, DHCP servers and a kernel from Debian 12.
@@ -33,7 +33,7 @@ jobs:
         key: released-for-gate-${{ hashFiles('tests/released.sh', 'tests/releases.txt') }}
     - run: tests/released.sh last
     - run: make gate
-    # Also after a failure, or a gate that stays red builds both releases every week.
+    # Also after a failure, or a gate that stays red builds the releases every week.
     - uses: actions/cache/save@v4
       if: ${{ !cancelled() && steps.released.outputs.cache-hit != 'true' }}
       with:

@@ -60,8 +60,8 @@ const MAX_FAILOVER_TIME: Duration = Duration::from_secs(2);
 pub enum Requests {
     /// Those of the election.
     Limited,
-    /// A request to all members goes with each probe of a kernel, once an interval, and each member answers it. Version 0.7.0 sent
-    /// at least so many. The checks have to fail then.
+    /// A request to all members goes with each probe of a kernel, once an interval, and each member answers it.
+    /// The checks have to fail then.
     Unlimited,
 }
 
