@@ -58,7 +58,12 @@ async fn policy_admits_port_22_in_each_way_that_its_refusal_names() -> Result<()
     let bare = Bare::start().await?;
     let shipped = std::fs::read_to_string(root().join("manifests/ports-policy.yaml"))?;
     let edited = ScratchFile::with(&shipped.replacen("      []\n", "      ['192.0.2.9']\n", 1))?;
-    bare.apply(&root().join("tests/compatibility/0.6.0/ports-policy.yaml")).await?;
+    for version in tests::released::versions() {
+        let stored = root().join("tests/compatibility").join(version).join("ports-policy.yaml");
+        if stored.exists() {
+            bare.apply(&stored).await?;
+        }
+    }
     bare.apply(edited.path()).await?;
     let ssh =
         |addresses: &[&str]| json!({"spec": {"ports": [{"port": 22}], "externalIPs": addresses}});
@@ -68,6 +73,10 @@ async fn policy_admits_port_22_in_each_way_that_its_refusal_names() -> Result<()
         tests::cluster::merge(&mut service, &ssh(&["192.0.2.1"]));
         let said = apply(&bare, &service, "--dry-run=server").await?.stderr;
         ensure!(said.contains("allowedExternalIPs"), "{said}");
+        // The last stored policy refuses in the same words, and allows no address.
+        tests::cluster::merge(&mut service, &ssh(&["192.0.2.9"]));
+        let allowed = apply(&bare, &service, "--dry-run=server").await?;
+        ensure!(allowed.status.success(), "{allowed:?}");
         Ok(())
     })
     .await?;
