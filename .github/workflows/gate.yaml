@@ -10,7 +10,7 @@ jobs:
   gate:
     runs-on: ubuntu-24.04
     # It also builds each release and the apply engine of Flux.
-    timeout-minutes: 240
+    timeout-minutes: 330
     container:
       # The tests take routers, DHCP servers and a kernel from Debian 12.
       image: rust:1.95-bookworm

@@ -30,6 +30,7 @@ mod pool_edits;
 mod preferred_nodes;
 mod process_pairs;
 mod reboots;
+mod regrouping;
 mod restarts;
 mod slow_api;
 mod standby;

@@ -1,8 +1,10 @@
 //! Where the network or a node cannot do it, connections work all the same, and an Event says why.
 
-use crate::dhcp::fixture::warns;
+use crate::dhcp::fixture::{succeeds, warns};
 use crate::dsr::fixture::{EVENT, Scene, VIPS};
 use anyhow::{Result, ensure};
+use serde_json::json;
+use tests::dsr::ensure_kept;
 use tests::e2e_hosts::{NODES, with_addresses};
 use tests::kernels::{TALOS, without};
 use tests::process::run;
@@ -52,6 +54,32 @@ async fn node_whose_kernel_lacks_a_feature_gets_no_share() -> Result<()> {
     .await?;
     scene.await_shares(&["n1", "n2"], &["n1", "n2"]).await?;
     scene.connect(&VIPS, &["n1", "n2"]).await.map(drop)
+}
+
+#[tokio::test]
+async fn owner_without_the_setting_serves_alone_and_keeps_the_connections_of_others() -> Result<()>
+{
+    let mut scene = Scene::make().await?;
+    scene.segment.set_cordoned("n3", true).await?;
+    let service = scene.expose(&VIPS).await?;
+    service.change(&json!({"metadata": {"annotations": {"kube-vip.io/dsr": null}}})).await?;
+    for (node, has_dsr) in [("n1", "true"), ("n2", "true"), ("n3", "false")] {
+        scene.segment.start_announcer(node, &[("svc_dsr", has_dsr)])?;
+    }
+    warns(&service, EVENT, "no DSR traffic for n3: no DSR hellos arrive").await?;
+    scene.await_shares(&["n1", "n2"], &["n1", "n2"]).await?;
+    let mut connections = scene.connect(&VIPS, &["n1", "n2"]).await?;
+    for (node, is_cordoned) in [("n3", false), ("n1", true), ("n2", true)] {
+        scene.segment.set_cordoned(node, is_cordoned).await?;
+    }
+    succeeds(
+        &scene.segment,
+        "n3",
+        "ip address | grep 198.18.0.100/ && ip address | grep fd98:18::100/",
+    )
+    .await?;
+    ensure_kept(&mut connections, "a move to a node without DSR").await?;
+    scene.connect(&VIPS, &["n3"]).await.map(drop)
 }
 
 #[tokio::test]
