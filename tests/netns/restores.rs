@@ -12,7 +12,6 @@ use tests::cluster::service::{NewService, TestService, allocated, reported};
 use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::objects::NAMESPACE;
 use tests::process::output;
-use tests::released;
 use tests::segment::address_history::{AddressRecorder, only_holder};
 use tests::segment::carrying;
 use tests::segment::echo_clients::EchoClients;
@@ -37,7 +36,7 @@ async fn copy_on_the_same_segment_never_has_the_address_of_production() -> Resul
     let mut lab =
         TwoClusters::make("198.18.0.100-198.18.0.119", "198.18.0.150-198.18.0.169").await?;
     lab.start_production(&[])?;
-    lab.start_test_cluster(&[], None).await?;
+    lab.start_test_cluster(&[]).await?;
     let (shop, shop_address) = lab.serve_in_production("shop").await?;
     let (idle, idle_address) = lab.serve_in_production("idle").await?;
     let recorder = AddressRecorder::start(&lab.segment, &[shop_address, idle_address]).await?;
@@ -65,7 +64,7 @@ async fn copy_at_the_same_router_gives_up_the_route_also_without_pods_or_a_free_
     let mut lab = TwoClusters::make("192.0.2.100-192.0.2.119", "192.0.2.150-192.0.2.151").await?;
     lab.start_router().await?;
     lab.start_production(&BGP)?;
-    lab.start_test_cluster(&BGP, None).await?;
+    lab.start_test_cluster(&BGP).await?;
     for (name, has_pods) in [("shop", true), ("idle", false)] {
         let (original, address) = lab.serve_in_production(name).await?;
         if has_pods {
@@ -101,7 +100,7 @@ async fn recovery_keeps_a_routed_address_although_the_pools_come_last() -> Resul
     let pool = "192.0.2.100-192.0.2.119";
     let mut lab = TwoClusters::make(pool, pool).await?;
     lab.start_router().await?;
-    lab.start_test_cluster(&BGP, None).await?;
+    lab.start_test_cluster(&BGP).await?;
     lab.test.await_no_pools(None).await?;
     let copy = lab.restore_chosen("shop", "192.0.2.107").await?;
     lab.add_test_pod("shop").await?;
@@ -121,15 +120,18 @@ async fn recovery_keeps_a_routed_address_although_the_pools_come_last() -> Resul
 async fn upgrade_renumbers_no_copy_that_has_its_address_in_the_status() -> Result<()> {
     let mut lab = TwoClusters::make("192.0.2.100-192.0.2.119", "192.0.2.150-192.0.2.169").await?;
     lab.start_router().await?;
-    lab.start_test_cluster(&BGP, Some(&released::folder(released::last()).await?)).await?;
-    let copy = lab.restore_chosen("idle", "192.0.2.107").await?;
-    let is_open = |now: &Service| {
-        let is_pending = annotation(now, ALLOCATION)?.contains("check=pending");
-        reported(now).first().copied().filter(|_| is_pending)
-    };
-    let address = copy.becomes("an open check", LATER, is_open).await?;
+    // What releases up to 0.7.0 have stored of a copy without pods: an open check, and a status
+    // without the condition OutsidePools.
+    lab.start_test_provider().await?;
+    let address: IpAddr = "192.0.2.107".parse()?;
+    let copy = lab.restore_chosen("idle", &address.to_string()).await?;
+    let is_open =
+        |now: &Service| annotation(now, ALLOCATION)?.contains("check=pending").then_some(());
+    copy.becomes("an open check", LATER, is_open).await?;
+    lab.stop_test_provider().await?;
+    copy.change_status(&json!({"loadBalancer": {"ingress": [{"ip": address}]}})).await?;
 
-    lab.start_test_cluster(&BGP, None).await?;
+    lab.start_test_cluster(&BGP).await?;
     lab.add_test_pod("idle").await?;
     let is_closed = |now: &Service| {
         (!annotation(now, ALLOCATION)?.contains("check=pending")).then(|| allocated(now))
@@ -143,7 +145,7 @@ async fn move_in_the_waiting_cluster_never_takes_the_address() -> Result<()> {
     let mut lab =
         TwoClusters::make("198.18.0.100-198.18.0.119", "198.18.0.150-198.18.0.169").await?;
     lab.start_production(&[])?;
-    lab.start_test_cluster(&[], None).await?;
+    lab.start_test_cluster(&[]).await?;
     // Here the cluster with two nodes is the one that waits.
     let address = ipv4(50);
     lab.add_test_pod("shop").await?;
@@ -173,7 +175,7 @@ async fn green_waits_for_a_fixed_address_through_a_move_in_blue_and_takes_it_whe
     let mut lab =
         TwoClusters::make("198.18.0.100-198.18.0.119", "198.18.0.150-198.18.0.169").await?;
     lab.start_production(&[])?;
-    lab.start_test_cluster(&[], None).await?;
+    lab.start_test_cluster(&[]).await?;
     let address = ipv4(50);
     let blue = lab.segment.expose("shop", &[address], &PRODUCTION.map(str::to_owned)).await?;
     lab.await_answers_by(address, &PRODUCTION).await?;

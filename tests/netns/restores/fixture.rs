@@ -13,14 +13,13 @@ use k8s_openapi::api::core::v1::{Node, Service};
 use kube::api::{Api, DeleteParams, ObjectMeta, PostParams};
 use serde_json::json;
 use std::net::IpAddr;
-use std::path::Path;
 use tests::api_server::Bare;
 use tests::cluster::service::{NewService, TestService};
 use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::api_uplink::ApiUplink;
 use tests::l2_cluster::objects::NAMESPACE;
-use tests::local::{binary, cloud_provider, cloud_provider_command_of, root};
+use tests::local::{cloud_provider, root};
 use tests::process::{Running, output};
 use tests::routers::{Program, Router, neighbor};
 use tests::wait::{self, LATER};
@@ -89,26 +88,24 @@ impl TwoClusters {
         PRODUCTION.iter().try_for_each(|node| self.segment.start_announcer(node, settings))
     }
 
-    /// Starts or replaces both programs of the test cluster, from the folder of a `release` if one is given.
-    /// Returns when the provider leads, because it has to see a copy arrive.
-    pub(super) async fn start_test_cluster(
-        &mut self,
-        settings: &[(&str, &str)],
-        release: Option<&Path>,
-    ) -> Result<()> {
-        if let Some(mut provider) = self.test_provider.take() {
-            provider.signal("TERM").await?;
-            provider.ended(LATER).await?;
-        }
-        let name = "kube-vip-cloud-provider";
-        let program = release.map_or_else(|| binary(name), |folder| Ok(folder.join(name)))?;
-        let command = cloud_provider_command_of(&program, self.test.provider());
-        self.test_provider = Some(Running::start(command)?);
+    pub(super) async fn start_test_cluster(&mut self, settings: &[(&str, &str)]) -> Result<()> {
         let kubeconfig = self.test.announcer().to_string_lossy().into_owned();
-        self.segment.program = release.map(|folder| folder.join("kube-vip"));
         self.segment
             .start_announcer(TEST_NODE, &[settings, &[("KUBECONFIG", &kubeconfig)]].concat())?;
+        self.start_test_provider().await
+    }
+
+    /// Returns when the provider leads, because it has to see a copy arrive.
+    pub(super) async fn start_test_provider(&mut self) -> Result<()> {
+        self.test_provider = Some(cloud_provider(self.test.provider())?);
         self.test.await_passage(None).await
+    }
+
+    pub(super) async fn stop_test_provider(&mut self) -> Result<()> {
+        let mut provider = self.test_provider.take().context("no provider runs")?;
+        provider.signal("TERM").await?;
+        provider.ended(LATER).await?;
+        Ok(())
     }
 
     /// Returns a new Service of production that asks for no address, and the one at which it answers.
