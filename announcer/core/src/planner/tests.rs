@@ -166,18 +166,38 @@ fn groups(plan: &Plan) -> impl Iterator<Item = &VipGroup> {
     plan.vip_groups.values().flat_map(|groups| groups.values()).map(Arc::as_ref)
 }
 
-/// Returns the VIPs that this node owns and announces.
-fn owned_vips(plan: &Plan, state: &PlannerState) -> BTreeSet<Vip> {
+/// Returns the VIPs that this node owns, and that `is_wanted` accepts with their interface.
+fn owned_vips(
+    plan: &Plan,
+    state: &PlannerState,
+    is_wanted: impl Fn(&InterfaceName, Vip) -> bool,
+) -> BTreeSet<Vip> {
     let mut owned_vips = BTreeSet::new();
     for (interface, vip_groups) in &plan.vip_groups {
         for (id, group) in &**vip_groups {
             let Some(owned) = state.common.ownership.owned_group(interface, *id) else { continue };
             let both = group.vips.intersection(&owned.vips).copied();
-            owned_vips
-                .extend(both.filter(|vip| state.common.ownership.is_announced(interface, *vip)));
+            owned_vips.extend(both.filter(|vip| is_wanted(interface, *vip)));
         }
     }
     owned_vips
+}
+
+/// Returns the VIPs that this node owns and announces.
+fn announced_vips(plan: &Plan, state: &PlannerState) -> BTreeSet<Vip> {
+    owned_vips(plan, state, |interface, vip| state.common.ownership.is_announced(interface, vip))
+}
+
+/// Returns the IPv6 VIPs that this node owns on an interface without IPv6. It does not wait for those.
+fn vips_without_ipv6(plan: &Plan, state: &PlannerState) -> BTreeSet<Vip> {
+    owned_vips(plan, state, |interface, vip| {
+        vip.ip().is_ipv6() && !state.common.network.has_ipv6(interface)
+    })
+}
+
+fn has_warning(plan: &Plan, key: &ObjectKey, reason: Reason) -> bool {
+    let mut warnings = plan.warnings.get(key).into_iter().flat_map(|entry| &entry.warnings);
+    warnings.any(|warning| warning.reason() == reason)
 }
 
 proptest! {
@@ -195,9 +215,8 @@ proptest! {
             prop_assert_ne!(ingress, &service.ingress);
             let requested: Vec<_> = state.vips_of(service);
             prop_assert!(ingress.is_empty() || ingress.iter().map(|entry| entry.ip).eq(requested.iter().map(|vip| vip.ip())));
-            let is_announced = requested.iter().all(|vip| owned_vips(&plan, &state).contains(vip));
-            let mut warnings = plan.warnings.get(key).into_iter().flat_map(|entry| &entry.warnings);
-            let has_no_owner = warnings.any(|warning| [Reason::NoEndpoints, Reason::NotAnnounced].contains(&warning.reason()));
+            let is_announced = requested.iter().all(|vip| announced_vips(&plan, &state).contains(vip));
+            let has_no_owner = has_warning(&plan, key, Reason::NoEndpoints) || has_warning(&plan, key, Reason::NotAnnounced);
             prop_assert!(ingress.is_empty() || is_announced || has_no_owner);
         }
     }
@@ -211,9 +230,12 @@ proptest! {
             prop_assert_eq!(&host.node, &config().node);
             let service = state.common.cluster.services().find(|service| service.key == *key).unwrap();
             prop_assert_ne!(service.options.vip_host.as_deref(), Some("n1"));
-            let owned_vips = owned_vips(&plan, &state);
-            let mut vips = service.requested_addresses().unwrap().into_iter().filter_map(|request| request.vip());
-            prop_assert!(vips.all(|vip| owned_vips.contains(&vip)));
+            let announced = announced_vips(&plan, &state);
+            let vips = service.requested_addresses().unwrap().into_iter().filter_map(|request| request.vip());
+            for vip in vips.filter(|vip| !announced.contains(vip)) {
+                prop_assert!(vips_without_ipv6(&plan, &state).contains(&vip));
+                prop_assert!(has_warning(&plan, key, Reason::NotAnnounced));
+            }
         }
     }
 
