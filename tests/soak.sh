@@ -209,8 +209,9 @@ run() {
     walk) random_walks ;;
     limits)
       "$BED" build
-      build static
-      SERVICES_AT_LIMITS=200 run_tests netns --nocapture l2_failover::limits
+      # Also with SOAK_BUILD=test: the limit is for the programs of users, and those of the tests keep 30 MiB more code in memory.
+      make --no-print-directory static
+      KUBE_VIP_BIN_DIR=$PWD/target/release SERVICES_AT_LIMITS=200 run_tests netns --nocapture l2_failover::limits
       ;;
     preferred)
       "$BED" build
