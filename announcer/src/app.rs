@@ -11,9 +11,9 @@ use crate::instance_lock::InstanceLock;
 use crate::reload::{self, ConfigSources};
 use crate::{
     address_probes, admin, balancer, bgp, cloud, cluster, dhcp, dns, dsr, egress, election,
-    former_instances, health, host_connections, leases, loop_filter, lost_nodes, pool_networks,
-    port_mapping, raft, restart_check, routing_table, shutdown_resets, standalone, subnets,
-    udp_flows, vip,
+    former_instances, health, host_connections, leases, loop_filter, lost_nodes, ping_replies,
+    pool_networks, port_mapping, raft, restart_check, routing_table, shutdown_resets, standalone,
+    subnets, udp_flows, vip,
 };
 use anyhow::Context as _;
 use shared::signals;
@@ -71,6 +71,7 @@ fn start_features(
     routing_table::start(context, daemon);
     bgp::start(context, daemon);
     loop_filter::start(context, daemon);
+    ping_replies::start(context, daemon);
     host_connections::start(context, daemon, election_requests_tx.clone());
     dhcp::start(context, daemon)?;
     pool_networks::start(context, daemon);

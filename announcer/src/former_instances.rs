@@ -10,8 +10,9 @@ use announcer_core::former_instances::{OtherTable, find_leftovers, owned_address
 use announcer_core::model::host_network::HostNetwork;
 use announcer_core::model::interface::InterfaceAddress;
 use announcer_core::model::vip_groups::OwnershipByInterface;
-use announcer_core::port_filter;
-use announcer_core::wire::nftables::{TableFamily, TableKind};
+use announcer_core::port_filter::changes::release_addresses;
+use announcer_core::port_filter::table::GUARDED_SETS;
+use announcer_core::wire::nftables::TableKind;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
@@ -23,8 +24,12 @@ use tokio::time::{sleep, timeout};
 use types::log_once::LogOnce;
 
 /// The tables that can block an address, each with its sets of addresses.
-const BLOCKING_TABLES: [(TableKind, [&str; 2]); 2] =
-    [(TableKind::Fence, fence::ADDRESS_SETS), (TableKind::PortFilter, port_filter::GUARDED_SETS)];
+const BLOCKING_TABLES: [(TableKind, [&str; 2]); 4] = [
+    (TableKind::Fence, fence::ADDRESS_SETS),
+    (TableKind::PortFilterA, GUARDED_SETS),
+    (TableKind::PortFilterB, GUARDED_SETS),
+    (TableKind::InterfaceFilter, GUARDED_SETS),
+];
 /// Pause between two checks, so that a burst of new Services costs few.
 const CHECK_PAUSE: Duration = Duration::from_millis(500);
 /// Timeout for the removal of addresses, so that a lost response does not stop the task.
@@ -87,7 +92,7 @@ async fn remove_leftovers(
 fn read_other_tables(own_instance: &str) -> io::Result<Vec<OtherTable>> {
     let mut found = Vec::new();
     for (kind, sets) in BLOCKING_TABLES {
-        let mut instances = match list_instances(kind, TableFamily::Netdev) {
+        let mut instances = match list_instances(kind, kind.main_family()) {
             Ok(instances) => instances,
             // Without nftables no table blocks anything.
             Err(error) => {
@@ -97,7 +102,7 @@ fn read_other_tables(own_instance: &str) -> io::Result<Vec<OtherTable>> {
         };
         instances.remove(own_instance);
         for instance in instances {
-            for table in InstanceTables::new(kind, instance.clone()).find(TableFamily::Netdev)? {
+            for table in InstanceTables::new(kind, instance.clone()).find(kind.main_family())? {
                 let mut addresses = BTreeSet::new();
                 for set in sets {
                     addresses.extend(table.read_set_addresses_if_present(set)?.unwrap_or_default());
@@ -125,14 +130,14 @@ async fn remove_addresses(addresses: &[InterfaceAddress]) -> anyhow::Result<()> 
 fn remove_entries(entries: &OtherTable) -> io::Result<()> {
     let OtherTable { kind, instance, name, addresses } = entries;
     let mut tables = InstanceTables::new(*kind, instance.clone());
-    let table = tables.table(TableFamily::Netdev, name.interface())?;
+    let table = tables.table(kind.main_family(), name.interface())?;
     let addresses: Vec<IpAddr> = addresses.iter().copied().collect();
     for chunk in addresses.chunks(fence::MAX_ADDRESSES) {
         let batch = if *kind == TableKind::Fence {
             // On old kernels a fence has two more tables. They do what ours do, and may keep their entries.
             fence::remove_addresses(name, &Layout::default(), chunk)
         } else {
-            port_filter::remove_addresses(name, chunk)
+            release_addresses(kind.main_family(), name, chunk)
         };
         table.change(&batch)?;
     }

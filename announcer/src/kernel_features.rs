@@ -57,6 +57,15 @@ pub(crate) fn has_fence() -> bool {
     has(KernelFeature::Fence) && (has(KernelFeature::EgressHook) || has(KernelFeature::SenderRules))
 }
 
+/// Returns whether the kernel can have a port filter, and asks about its counters if so.
+pub(crate) fn has_port_filter() -> bool {
+    let has_filter = has(KernelFeature::PortFilter);
+    if has_filter {
+        has(KernelFeature::DropCounters);
+    }
+    has_filter
+}
+
 fn log_missing(feature: KernelFeature) {
     match feature.consequence() {
         Consequence::Substitute(substitute) => {
@@ -76,7 +85,8 @@ fn feature_test_batch(feature: KernelFeature) -> Batch {
         }
         KernelFeature::SenderRules => checks::sender_rules(),
         KernelFeature::SetDeletion => checks::set_deletion(),
-        KernelFeature::PortFilter => checks::device_chain(Hook::Ingress),
+        KernelFeature::PortFilter => checks::port_filter(false),
+        KernelFeature::DropCounters => checks::port_filter(true),
         KernelFeature::Duplication => checks::duplication(),
         KernelFeature::Steering => checks::steering(),
         KernelFeature::Redirects => checks::redirects(),

@@ -50,6 +50,7 @@ pub mod forwarding;
 mod host_connections;
 mod loop_filter;
 pub mod lost_nodes;
+mod ping_replies;
 pub mod port_filter;
 mod shutdown_resets;
 mod udp_flows;

@@ -1,246 +1,228 @@
-//! The port filter of an interface: an nftables table that lets traffic to its addresses pass only to allowed ports.
+//! Keeps the table of [`announcer_core::port_filter`] in the kernel. It runs on the nftables thread.
 //!
-//! Rules and reasons are in [`announcer_core::port_filter`]. Requires nf_tables with the ingress hook, and
-//! CAP_NET_ADMIN. Dropping the value leaves the table installed, so that no port is open after a crash; the next
-//! process replaces it, and one that shuts down in order removes it after its addresses.
+//! Dropping the value leaves the table, so that no port is open after a crash. Its addresses expire after those on the interfaces.
+
+pub mod report;
 
 use crate::kernel_features;
-use crate::net::netfilter::NetfilterError;
-use crate::net::nftables::{InstanceTables, NftablesTable, TableCondition, interface_exists};
+use crate::net::nftables::pairs::TablePairs;
+use crate::net::nftables::{InstanceTables, NftablesTable};
+use crate::port_filter::report::PortFilterReport;
 use announcer_core::kernel_features::KernelFeature;
-use announcer_core::model::interface::InterfaceName;
-use announcer_core::model::traffic_rules::{OpenPorts, TrafficRules};
-use announcer_core::port_filter::{self, AllowedPorts};
-use announcer_core::wire::nftables::{Batch, TableFamily, TableKind, TableName};
-use std::collections::{BTreeMap, BTreeSet};
+use announcer_core::port_filter::table::{self, GUARDED_SETS, RESTRICTED_SETS, TABLE_SUFFIX};
+use announcer_core::port_filter::{FilterRules, changes};
+use announcer_core::wire::nftables::{Batch, TableFamily, TableKind};
+use shared::tasks::send_if_changed;
 use std::io;
-use std::sync::Arc;
-use std::time::Duration;
-use types::address::Vip;
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
 
-/// An installed port filter.
+/// The port filter of this instance. Its methods take the `timeout` after which no address of this node is left without a renewal.
 #[derive(Debug)]
 pub struct PortFilter {
-    table: NftablesTable,
-    rules: AllowedPorts,
-}
-
-/// Error of a port filter. One that could not be replaced stays as it was.
-#[derive(Debug, thiserror::Error)]
-pub enum PortFilterError {
-    /// CAP_NET_ADMIN is missing.
-    #[error("cannot {what} port filter {name}: the process needs CAP_NET_ADMIN")]
-    Permission {
-        /// The operation that failed.
-        what: &'static str,
-        /// Name of the table.
-        name: TableName,
-    },
-    /// The kernel lacks the required options.
-    #[error(
-        "cannot {what} port filter {name}: the kernel lacks nf_tables with the ingress hook (CONFIG_NF_TABLES_NETDEV), all ports are open"
-    )]
-    Unsupported {
-        /// The operation that failed.
-        what: &'static str,
-        /// Name of the table.
-        name: TableName,
-        /// Error of the kernel.
-        #[source]
-        source: io::Error,
-    },
-    /// Any other error.
-    #[error("cannot {what} port filter {name}; retrying")]
-    Refused {
-        /// The operation that failed.
-        what: &'static str,
-        /// Name of the table.
-        name: TableName,
-        /// Error of the kernel.
-        #[source]
-        source: io::Error,
-    },
-}
-
-impl PortFilterError {
-    fn from_netfilter(what: &'static str, name: TableName, error: NetfilterError) -> Self {
-        let source = io::Error::from(error);
-        match source.raw_os_error() {
-            Some(libc::EPERM | libc::EACCES) => Self::Permission { what, name },
-            // ENOENT means that either the interface or this kind of chain does not exist.
-            Some(libc::ENOENT | libc::EOPNOTSUPP | libc::EAFNOSUPPORT | libc::EPROTONOSUPPORT)
-                if interface_exists(name.interface()) =>
-            {
-                Self::Unsupported { what, name, source }
-            }
-            _ => Self::Refused { what, name, source },
-        }
-    }
+    pairs: TablePairs,
+    /// The filters on each interface that 0.8.0 has. Those of a killed process never expire.
+    interface_filters: InstanceTables,
+    /// `None` until they are known. The tables of the previous process go on meanwhile.
+    rules: Option<FilterRules>,
+    /// Time at which the first address of the current table expires.
+    expires_at: Instant,
+    /// The kernel was asked to add the chain for resets to that table.
+    has_tried_resets: bool,
+    /// Why the kernel does not have the rules.
+    error: Option<String>,
+    report_tx: watch::Sender<PortFilterReport>,
 }
 
 impl PortFilter {
-    /// Creates the table; an older one of this name is replaced in the same transaction, so every packet is filtered by
-    /// one of them. With more than about [`port_filter::MAX_ELEMENTS_PER_BATCH`] addresses and ports, the rest is
-    /// unfiltered for a moment.
-    ///
-    /// # Errors
-    /// [`PortFilterError`]. If the first transaction fails, an older table stays as it was.
-    pub fn install(name: TableName, rules: AllowedPorts) -> Result<Self, PortFilterError> {
-        Self::install_for(None, name, rules)
-    }
-
-    /// Like [`Self::install`]; with a `lifetime`, the filter ends by itself.
-    fn install_for(
-        lifetime: Option<Duration>,
-        name: TableName,
-        rules: AllowedPorts,
-    ) -> Result<Self, PortFilterError> {
-        let batches = port_filter::install_batches(&name, &rules, lifetime);
-        let table = NftablesTable::create(TableFamily::Netdev, name.clone(), batches)
-            .map_err(|error| PortFilterError::from_netfilter("install", name, error))?;
-        Ok(Self { table, rules })
-    }
-
-    /// Checks that the table is as it was installed.
-    ///
-    /// # Errors
-    /// The error of the kernel.
-    pub fn check(&self) -> io::Result<TableCondition> {
-        Ok(self.table.check()?)
-    }
-
-    /// Removes the table, unless another process has replaced it.
-    ///
-    /// # Errors
-    /// [`PortFilterError`]; it may still be installed.
-    pub fn uninstall(self) -> Result<(), PortFilterError> {
-        let (name, removed) = (self.table.name().clone(), self.table.remove(Batch::default()));
-        removed.map_err(|error| PortFilterError::from_netfilter("remove", name, error))
-    }
-}
-
-/// All port filters of this process: installed before the first address, again when somebody removes them, and removed after the
-/// last address.
-#[derive(Debug)]
-pub(crate) struct PortFilterManager {
-    tables: InstanceTables,
-    installed: BTreeMap<InterfaceName, PortFilter>,
-    /// Whether every port filter could be installed with its current rules.
-    all_installed: bool,
-    /// Whether port filters of a previous process were removed.
-    cleaned_up: bool,
-}
-
-impl PortFilterManager {
-    pub(crate) const fn new(instance: String) -> Self {
+    /// Creates the filter of `instance`. It asks the kernel nothing yet.
+    #[must_use]
+    pub fn new(instance: &str, report_tx: watch::Sender<PortFilterReport>) -> Self {
+        let pairs = TablePairs::new(
+            "port filter",
+            TableKind::PortFilterA,
+            TableKind::PortFilterB,
+            instance,
+        );
         Self {
-            tables: InstanceTables::new(TableKind::PortFilter, instance),
-            installed: BTreeMap::new(),
-            all_installed: true,
-            cleaned_up: false,
+            pairs,
+            interface_filters: InstanceTables::new(TableKind::InterfaceFilter, instance.to_owned()),
+            rules: None,
+            expires_at: Instant::now(),
+            has_tried_resets: false,
+            error: None,
+            report_tx,
         }
     }
 
-    /// Filters exactly these `vips`, which are installed or about to be. The rules of an address that is not in
-    /// `port_rules` any more, because it is about to be removed, stay as they are.
-    pub(crate) fn sync<'a>(
-        &mut self,
-        vips: impl Iterator<Item = (&'a InterfaceName, Vip)>,
-        port_rules: &TrafficRules,
-    ) {
-        let mut wanted: BTreeMap<InterfaceName, AllowedPorts> = BTreeMap::new();
-        let nothing_to_filter = port_rules.open_ports.is_empty() && self.installed.is_empty();
-        for (interface, vip) in vips.filter(|_| !nothing_to_filter) {
-            let allowed_ports = match port_rules.open_ports.get(&vip) {
-                Some(OpenPorts::All) => None,
-                Some(OpenPorts::Only(allowed_ports)) => Some(allowed_ports),
-                None => {
-                    self.installed.get(interface).and_then(|filter| filter.rules.get(&vip.ip()))
-                }
-            };
-            if let Some(allowed_ports) = allowed_ports {
-                let rules = wanted.entry(interface.clone()).or_default();
-                rules.insert(vip.ip(), Arc::clone(allowed_ports));
+    /// Takes over the tables that a previous process has left in the network namespace of this thread. Call it first.
+    pub fn inherit(&mut self) {
+        if let Err(error) = self.pairs.inherit() {
+            tracing::debug!(%error, "cannot list the port filters of the previous process");
+        }
+    }
+
+    /// Returns the rules that were set last.
+    #[must_use]
+    pub const fn rules(&self) -> Option<&FilterRules> {
+        self.rules.as_ref()
+    }
+
+    /// Has the kernel follow `rules`. If it refuses, [`Self::maintain`] tries again.
+    pub fn set_rules(&mut self, rules: FilterRules, timeout: Duration) {
+        let before = self.rules.take();
+        if before.as_ref() != Some(&rules) {
+            self.apply(before.as_ref(), &rules, timeout);
+        }
+        if before.is_none() {
+            self.remove_interface_filters();
+        }
+        self.rules = Some(rules);
+    }
+
+    /// Repairs and renews the table, and reports what it has dropped. Call it every second.
+    pub fn maintain(&mut self, has_addresses: bool, timeout: Duration) {
+        let Some(rules) = self.rules.take() else {
+            if let Err(error) = self.renew_inherited(has_addresses, timeout) {
+                tracing::debug!(%error, "failed to renew the port filter of the previous process, retrying");
             }
+            return;
+        };
+        self.pairs.verify(TABLE_SUFFIX);
+        if self.expires_at < Instant::now() + timeout {
+            self.renew(&rules, lifetime(timeout));
         }
-        let unused = self.installed.extract_if(.., |interface, _| !wanted.contains_key(interface));
-        unused.for_each(|(_, filter)| uninstall(filter));
-        self.all_installed = true;
-        for (interface, rules) in wanted {
-            self.install(interface, rules);
+        if self.current().is_none() {
+            self.apply(None, &rules, timeout);
         }
-        if !std::mem::replace(&mut self.cleaned_up, true) {
-            self.tables.remove_stale(self.installed.keys());
-        }
+        let dropped = self.current().map(|table| report::read_counters(table, &rules));
+        let report =
+            PortFilterReport { error: self.error.clone(), dropped: dropped.unwrap_or_default() };
+        send_if_changed(&self.report_tx, report);
+        self.rules = Some(rules);
     }
 
-    /// A failed change is retried with every change and every second.
-    fn install(&mut self, interface: InterfaceName, rules: AllowedPorts) {
-        if self.installed.get(&interface).is_some_and(|filter| filter.rules == rules)
-            || !kernel_features::has(KernelFeature::PortFilter)
-        {
+    /// Lets the table last for `timeout` if it has anything to filter while no process runs, and removes it otherwise. Source ranges
+    /// always count: routes and direct server return may outlast the process.
+    pub fn shut_down(mut self, has_addresses: bool, timeout: Duration) {
+        if let Some(rules) = self.rules.take() {
+            return self.renew(&rules, timeout);
+        }
+        if has_addresses {
             return;
         }
-        let installed = self.tables.install(
-            &interface.0,
-            |name| PortFilter::install(name, rules),
-            |error, cause| tracing::error!(%error, cause, "failed to install port filter"),
-        );
-        self.all_installed &= installed.is_some();
-        self.installed.extend(installed.map(|filter| (interface, filter)));
+        self.remove_interface_filters();
+        let has_ranges = |table: &NftablesTable| {
+            RESTRICTED_SETS.iter().any(|set| table.has_elements(set).unwrap_or(false))
+        };
+        if !self.pairs.outdated().iter().any(has_ranges) {
+            self.pairs.remove_all(TABLE_SUFFIX);
+        }
     }
 
-    /// Checks all port filters. Returns whether all are installed; [`PortFilterManager::sync`] installs missing ones
-    /// again.
-    pub(crate) fn verify(&mut self) -> bool {
-        let count = self.installed.len();
-        self.installed.retain(|_, filter| filter.table.verify("port filter"));
-        self.all_installed && self.installed.len() == count
+    fn current(&self) -> Option<&NftablesTable> {
+        self.pairs.current(TABLE_SUFFIX, TableFamily::Inet)
     }
 
-    /// Lets the port filters of the process before this one last for at least `timeout`, since its addresses may be renewed.
-    pub(crate) fn renew_inherited(&mut self, timeout: Duration) -> Result<(), NetfilterError> {
-        for table in self.tables.find(TableFamily::Netdev)? {
-            for set in port_filter::GUARDED_SETS {
-                // The filter of a killed process does not expire.
-                let remaining = table.read_set_expiry(set)?;
-                if !remaining.is_zero() && remaining < timeout {
-                    table.renew_set_addresses(set, timeout * 2)?;
-                }
+    /// Changes the current table, which has the rules `before`, or installs a new one.
+    fn apply(&mut self, before: Option<&FilterRules>, rules: &FilterRules, timeout: Duration) {
+        if rules.is_empty() || !kernel_features::has_port_filter() {
+            self.error = None;
+            return self.pairs.remove_all(TABLE_SUFFIX);
+        }
+        let mut is_changed = false;
+        if let (Some(table), Some(before)) = (self.current(), before) {
+            let steps = changes::steps(table.name(), before, rules, lifetime(timeout));
+            is_changed = Batch::packed(steps).all(|batch| table.change(&batch).is_ok());
+        }
+        if !is_changed && let Err(error) = self.install(rules, lifetime(timeout)) {
+            if self.error.replace(error.to_string()).is_none() {
+                tracing::error!(%error, "failed to install the port filter, retrying");
+            }
+            return;
+        }
+        self.error = None;
+        if rules.needs_resets() && !self.has_tried_resets {
+            self.add_resets();
+        }
+    }
+
+    /// Fills a new table while the former one still filters.
+    fn install(&mut self, rules: &FilterRules, lifetime: Duration) -> io::Result<()> {
+        let spare = self.pairs.spare(TABLE_SUFFIX, TableFamily::Inet)?;
+        let (name, empty) = (spare.name().clone(), FilterRules::default());
+        let has_counters = kernel_features::has(KernelFeature::DropCounters);
+        self.expires_at = Instant::now() + lifetime;
+        self.has_tried_resets = false;
+        self.pairs.install(spare, || {
+            let create = std::iter::once(table::create_batch(&name, has_counters));
+            Batch::packed(create.chain(changes::steps(&name, &empty, rules, lifetime)))
+        })?;
+        self.pairs.remove_outdated(TABLE_SUFFIX, TableFamily::Inet);
+        Ok(())
+    }
+
+    fn add_resets(&mut self) {
+        self.has_tried_resets = true;
+        let Some(table) = self.current() else { return };
+        let has_counters = kernel_features::has(KernelFeature::DropCounters);
+        if let Err(error) = table.change(&table::resets_batch(table.name(), has_counters)) {
+            let error = io::Error::from(error);
+            tracing::info!(%error, "the kernel cannot reset the clients of a family without source ranges, dropping their packets");
+        }
+    }
+
+    /// Lets all addresses of the current table last for `lifetime`. If that fails, the table is installed anew.
+    fn renew(&mut self, rules: &FilterRules, lifetime: Duration) {
+        let Some(table) = self.current() else { return };
+        let expires_at = Instant::now() + lifetime;
+        let steps = changes::renewals(table.name(), rules, lifetime);
+        let result = Batch::packed(steps).try_for_each(|batch| table.change(&batch));
+        match result {
+            Ok(()) => self.expires_at = expires_at,
+            Err(error) => {
+                tracing::warn!(error = %io::Error::from(error), "failed to renew the port filter");
+                self.pairs.retire(TABLE_SUFFIX, TableFamily::Inet);
+            }
+        }
+    }
+
+    /// Keeps the tables of the previous process from expiring, since its addresses and routes may be kept without the API server.
+    fn renew_inherited(&mut self, has_addresses: bool, timeout: Duration) -> io::Result<()> {
+        for table in self.pairs.outdated() {
+            renew_sets(table, RESTRICTED_SETS, timeout)?;
+        }
+        if has_addresses {
+            let on_interfaces = self.interface_filters.find(TableFamily::Netdev)?;
+            for table in self.pairs.outdated().iter().chain(&on_interfaces) {
+                renew_sets(table, GUARDED_SETS, timeout)?;
             }
         }
         Ok(())
     }
 
-    /// Forgets an interface that is gone; its port filter went with it.
-    pub(crate) fn forget_interface(&mut self, interface: &InterfaceName) {
-        self.installed.remove(interface);
-    }
-
-    /// Removes all port filters, also those of a previous process. Only those on `restarting` interfaces stay for `timeout`,
-    /// as long as the kernel may have addresses there.
-    pub(crate) fn uninstall_all(
-        &mut self,
-        restarting: &BTreeSet<InterfaceName>,
-        timeout: Duration,
-    ) {
-        for (interface, filter) in std::mem::take(&mut self.installed) {
-            if !restarting.contains(&interface) {
-                uninstall(filter);
-                continue;
-            }
-
-            let (name, rules) = (filter.table.name().clone(), filter.rules);
-            if let Err(error) = PortFilter::install_for(Some(timeout), name, rules) {
-                tracing::warn!(%error, "failed to limit the lifetime of a port filter, it is replaced at next start");
+    /// The socket stays open, because closing it would hold up the first takeover.
+    fn remove_interface_filters(&mut self) {
+        for table in self.interface_filters.find(TableFamily::Netdev).unwrap_or_default() {
+            if let Err(error) = table.remove_by_name().map_err(io::Error::from) {
+                tracing::warn!(table = %table.name(), %error, "failed to remove the port filter of a previous process");
             }
         }
-        self.tables.remove_stale(restarting);
     }
 }
 
-fn uninstall(filter: PortFilter) {
-    if let Err(error) = filter.uninstall() {
-        tracing::warn!(%error, "failed to remove port filter, it is replaced at next start");
+/// Returns the lifetime of addresses that must not expire within `timeout` at any time. They are renewed when a third of it is over.
+fn lifetime(timeout: Duration) -> Duration {
+    timeout + timeout / 2
+}
+
+fn renew_sets(table: &NftablesTable, sets: [&str; 2], timeout: Duration) -> io::Result<()> {
+    for set in sets {
+        // It is zero if the set is empty, or does not expire.
+        let remaining = table.read_set_expiry(set)?;
+        if !remaining.is_zero() && remaining < timeout {
+            table.renew_set_addresses(set, lifetime(timeout))?;
+        }
     }
+    Ok(())
 }

@@ -15,6 +15,7 @@ use crate::fence::PreviousFences;
 use crate::forwarding::{ForwarderChannels, ForwardingMetrics, ForwardingTables};
 use crate::heartbeat::{Heartbeat, STALL_TIMEOUT};
 use crate::net::link_monitor::LinkMonitorMetrics;
+use crate::port_filter;
 use crate::vip::manager::{VipManagerConfig, VipManagerInputs, VipManagerOutputs, VipMetrics};
 use announcer_core::election::frame::BOOT_ID_OFFSET;
 use announcer_core::fence::scope::{Layer2Plan, has_layer2_group};
@@ -102,6 +103,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<In
     let outputs = VipManagerOutputs {
         installed_tx: context.installed.clone(),
         network_tx: context.network.clone(),
+        port_filter_tx: port_filter::report::register(daemon),
     };
     daemon.supervise(TASK, manager::start(manager_config, metrics, inputs, outputs)?);
     Ok(InheritedState { previous, forwarding })

@@ -57,9 +57,10 @@ impl LinkName {
     /// Returns the link that the reason of a Warning Event is about.
     const fn of_reason(reason: Reason) -> Self {
         match reason {
-            Reason::UnknownAnnotation | Reason::LimitExceeded | Reason::InterfaceInvalid => {
-                Self::Service
-            }
+            Reason::UnknownAnnotation
+            | Reason::LimitExceeded
+            | Reason::TooManySourceRanges
+            | Reason::InterfaceInvalid => Self::Service,
             Reason::NoPool
             | Reason::UnknownPool
             | Reason::PoolEmpty

@@ -16,7 +16,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
+use types::address::Family;
 use types::reason::Reason;
+use types::source_ranges::SourceRanges;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Most pairs of address and port that are tried.
@@ -34,7 +36,7 @@ pub(crate) struct Explanation {
     connections: Vec<Connection>,
     notes: Vec<String>,
     #[serde(skip)]
-    has_source_ranges: bool,
+    source_ranges: Option<Box<SourceRanges>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -121,8 +123,11 @@ async fn connect(address: SocketAddr) -> Connection {
 }
 
 /// A refusal is a fault, because it shows that this machine has a route. Silence alone is none.
-fn link_of_refusal(connections: &[Connection]) -> Option<Link> {
-    let address = connections.iter().find(|connection| connection.is_refused)?.address;
+fn link_of_refusal(connections: &[Connection], service: &ServiceFacts) -> Option<Link> {
+    // The port filter resets the clients of a family without source ranges, as the Service asks.
+    let ranges = service.service.options.source_ranges.as_deref();
+    let is_closed = |it: &Connection| ranges.is_some_and(|r| r.closes(Family::of(it.address.ip())));
+    let address = connections.iter().find(|it| it.is_refused && !is_closed(it))?.address;
     let level = if connections.iter().any(|connection| connection.ok) {
         Level::Warning
     } else {
@@ -150,7 +155,7 @@ impl Explanation {
         // With a conflict the refusal may be that of the other host.
         let has_cause =
             chain.fails() || chain.links.values().any(|link| link.is(Reason::AddressConflict));
-        if !has_cause && let Some(link) = link_of_refusal(&connections) {
+        if !has_cause && let Some(link) = link_of_refusal(&connections, service) {
             chain.add(LinkName::Endpoints, link);
         }
         let first_broken_link = chain.first_broken().map(|(name, _)| name);
@@ -161,7 +166,7 @@ impl Explanation {
             first_broken_link,
             links: chain.links.into_iter().map(|(name, link)| NamedLink { name, link }).collect(),
             connections,
-            has_source_ranges: service.service.options.has_source_ranges,
+            source_ranges: service.service.options.source_ranges.clone(),
             notes: facts.notes.iter().cloned().chain(silences).collect(),
         }
     }
@@ -192,10 +197,9 @@ impl Report for Explanation {
                 )
             }
             None if self.connections.iter().any(|connection| !connection.ok) => {
-                let cause = if self.has_source_ranges {
-                    "its loadBalancerSourceRanges may leave this machine out"
-                } else {
-                    "the cluster shows no cause"
+                let cause = match &self.source_ranges {
+                    Some(ranges) => format!("its {} may leave this machine out", ranges.origin()),
+                    None => "the cluster shows no cause".to_owned(),
                 };
                 (
                     Level::Warning,

@@ -27,7 +27,7 @@ use types::annotations::{
     FLUSH_CONNTRACK, FORCE_PER_SERVICE_ELECTION, HAS_IP_LABEL, IGNORE, IGNORE_SERVICE_SECURITY,
     IMPLEMENTATION, IMPLEMENTATION_LABEL, LEASE_NAME, LOADBALANCER_IPS, METAL_FACILITY,
     METAL_METRO, METALLB_DISABLED_POOL, METALLB_POOL, PROBLEM, SERVICE_INTERFACE,
-    SERVICE_PROVIDED_LABEL, SERVICE_VLAN, VIP_HOST, WITHOUT_ENDPOINTS,
+    SERVICE_PROVIDED_LABEL, SERVICE_VLAN, SOURCE_RANGES, VIP_HOST, WITHOUT_ENDPOINTS,
 };
 use types::bgp::service_annotations::ServiceBgpAttributes;
 use types::dhcp::DhcpAnnotations;
@@ -43,6 +43,7 @@ use types::metal::Location;
 use types::misspelt_annotations;
 use types::port_mapping::PortMappingOptions;
 use types::settings::parse_go_bool;
+use types::source_ranges::SourceRanges;
 use types::status_conditions::StatusConditions;
 
 /// Namespace and name of an object.
@@ -188,11 +189,7 @@ fn service_options(
         allocation: AllocationOptions::read(annotations, spec.selector.as_ref()).map(Box::new),
         misspelt_annotation: misspelt_annotation(annotations, spec),
         external_ips: external_ips(spec),
-        has_source_ranges: spec
-            .load_balancer_source_ranges
-            .iter()
-            .flatten()
-            .any(|range| !range.trim().ends_with("/0")),
+        source_ranges: source_ranges(annotations, spec).map(Box::new),
         labels: selectable_labels(labels, spec),
         lost_nodes: lost_nodes::options(annotations, labels, spec),
         dsr: DsrOptions {
@@ -217,6 +214,17 @@ fn misspelt_annotation(
     }
     misspelt_annotations::warning(annotations.keys().map(String::as_str))
         .map(String::into_boxed_str)
+}
+
+fn source_ranges(
+    annotations: &BTreeMap<String, String>,
+    spec: &core::ServiceSpec,
+) -> Option<SourceRanges> {
+    if spec.type_.as_deref() != Some("LoadBalancer") {
+        return None;
+    }
+    let field = spec.load_balancer_source_ranges.as_deref().unwrap_or_default();
+    SourceRanges::parse(field, annotations.get(SOURCE_RANGES).map(String::as_str))
 }
 
 /// Returns the addresses in `spec.externalIPs` of a Service of any type, each once.
@@ -451,6 +459,7 @@ impl Resource for NodeObject {
 pub fn convert_node(object: NodeObject) -> Node {
     let (health, addresses) = (node_health(&object), object.addresses("InternalIP").collect());
     let exclusion = node_exclusion(&object).filter(|_| health == NodeHealth::EXCLUDED);
+    let tunnel_addresses = tunnel_addresses(&object.metadata);
     let labels = object.metadata.labels.unwrap_or_default();
     let is_ours = |label: &str| {
         label == HAS_IP_LABEL
@@ -461,12 +470,29 @@ pub fn convert_node(object: NodeObject) -> Node {
     let others = Labels::of_node(others.map(|(label, value)| (label.as_str(), value.as_str())));
     Node {
         addresses,
+        tunnel_addresses,
         labels: others,
         name: NodeName(object.metadata.name.unwrap_or_default()),
         health,
         exclusion,
         service_labels: labels.into_iter().filter(|(label, _)| is_ours(label)).collect(),
     }
+}
+
+/// Returns the addresses that Calico or Flannel have chosen for a node. Either may take a VIP.
+fn tunnel_addresses(metadata: &ObjectMeta) -> Vec<IpAddr> {
+    const ANNOTATIONS: [&str; 6] = [
+        "projectcalico.org/IPv4Address",
+        "projectcalico.org/IPv6Address",
+        "flannel.alpha.coreos.com/public-ip",
+        "flannel.alpha.coreos.com/public-ipv6",
+        "flannel.alpha.coreos.com/public-ip-overwrite",
+        "flannel.alpha.coreos.com/public-ipv6-overwrite",
+    ];
+    let Some(annotations) = &metadata.annotations else { return Vec::new() };
+    let values = ANNOTATIONS.iter().filter_map(|name| annotations.get(*name));
+    // Calico adds the length of the prefix.
+    values.filter_map(|value| value.split('/').next()?.trim().parse().ok()).collect()
 }
 
 fn node_exclusion(object: &NodeObject) -> Option<Exclusion> {

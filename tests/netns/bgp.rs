@@ -19,6 +19,7 @@ mod mixed_modes;
 mod named_peers;
 mod node_annotations;
 mod other_speaker;
+mod ping;
 mod restarts;
 mod router_config;
 mod routing_table_mode;

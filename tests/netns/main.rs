@@ -17,6 +17,7 @@ mod older_roles;
 mod platforms;
 mod pool_networks;
 mod pool_upgrade;
+mod port_filter;
 mod port_mapping;
 mod random_walk;
 mod restores;

@@ -7,7 +7,7 @@
 //! | `address-protocol` | `IFA_PROTO` |
 //! | `netfilter` | netlink sockets for netfilter |
 //! | `egress-hook`, `set-deletion`, `table-owner` | these parts of nftables |
-//! | `dup`, `fib` | these expressions of nftables |
+//! | `counter`, `ct`, `dup`, `fib`, `reject` | these expressions of nftables |
 //! | a path | every transaction of nftables waits while this file exists |
 
 #![allow(unsafe_code, reason = "no crate in use wraps notifications of seccomp")]
@@ -158,7 +158,12 @@ fn changes(message: &RawMessage<'_>) -> Vec<(&'static str, usize, &'static [u8])
             let expressions = AttributeIter::new(attribute(attributes, &[4]).unwrap_or_default());
             let changes = expressions.flatten().filter_map(|(_, expression)| {
                 match attribute(expression, &[1])? {
-                    b"dynset\0" => Some(("set-deletion", number(expression, &[2, 3], 2)?, UNKNOWN)),
+                    b"dynset\0" => match attribute(expression, &[2, 7, 1]) {
+                        Some(name) => Some(("counter", place(name), &b"x"[..])),
+                        None => Some(("set-deletion", number(expression, &[2, 3], 2)?, UNKNOWN)),
+                    },
+                    name @ b"ct\0" => Some(("ct", place(name), &b"x"[..])),
+                    name @ b"reject\0" => Some(("reject", place(name), &b"x"[..])),
                     name @ b"dup\0" => Some(("dup", place(name), &b"x"[..])),
                     name @ b"fib\0" => Some(("fib", place(name), &b"x"[..])),
                     _ => None,

@@ -7,6 +7,7 @@ pub mod bgp_peer;
 pub mod candidates;
 pub mod config;
 pub mod eligible_service;
+pub mod external_ports;
 pub mod forwarding_advert;
 pub mod handshake;
 pub mod heard_members;

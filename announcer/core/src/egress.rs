@@ -134,7 +134,7 @@ impl Translator {
         // A pod of two Services goes to the older one.
         let mut by_age: Vec<_> = facts.plan.services.iter().collect();
         by_age.sort_by_key(|(_, service)| service.created);
-        let mut rules = EgressRules::guarding(&facts.plan);
+        let mut rules = EgressRules::default();
         let mut reports = Vec::new();
         for (key, service) in by_age {
             let (pods, mut problems) = selection.select(key, &service.local, &self.node);

@@ -21,7 +21,7 @@ use std::net::IpAddr;
 /// A fence or a port filter of another instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OtherTable {
-    /// Which of the two it is.
+    /// What it is.
     pub kind: TableKind,
     /// The instance name in its name.
     pub instance: String,

@@ -15,8 +15,10 @@ pub enum KernelFeature {
     SetDeletion,
     /// The egress hook, for the MAC addresses of DHCP leases.
     MacTranslation,
-    /// The ingress hook, for the port filter.
+    /// What the port filter needs.
     PortFilter,
+    /// Counters in the elements of a set, for the port filter.
+    DropCounters,
     /// What keeps connections when their VIP moves.
     Duplication,
     /// What passes connections on for direct server return.
@@ -51,7 +53,10 @@ impl KernelFeature {
                 "nftables for ARP and IPv6 (CONFIG_NF_TABLES_ARP, CONFIG_NF_TABLES_IPV6)"
             }
             Self::SetDeletion => "nftables rules that delete from a set (Linux 5.4)",
-            Self::PortFilter => "nftables for devices (module nf_tables, CONFIG_NF_TABLES_NETDEV)",
+            Self::PortFilter => {
+                "nftables with connection tracking (modules nf_tables, nft_ct, CONFIG_NF_TABLES_INET)"
+            }
+            Self::DropCounters => "counters in nftables sets (module nft_counter)",
             Self::Duplication => {
                 "nftables rules that copy packets (modules nft_dup_ipv4, nft_dup_ipv6, nft_ct, nft_limit, nft_reject)"
             }
@@ -77,7 +82,10 @@ impl KernelFeature {
             Self::MacTranslation => {
                 Cost("addresses from DHCP are announced with the MAC address of the node")
             }
-            Self::PortFilter => Cost("enable_service_security has no effect, all ports are open"),
+            Self::PortFilter => Cost(
+                "there is no port filter: all ports of this node are open at the addresses of Services, and only kube-proxy enforces source ranges",
+            ),
+            Self::DropCounters => Cost("the port filter does not count what it drops"),
             Self::Duplication => Cost("open connections end when their address moves"),
             Self::Steering => Cost("this node takes no part in direct server return"),
             Self::Redirects => Cost(

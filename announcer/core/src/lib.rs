@@ -28,6 +28,7 @@ pub mod kernel_features;
 pub mod loop_filter;
 pub mod lost_nodes;
 pub mod manifest;
+pub mod ping_replies;
 pub mod planner;
 pub mod pool_networks;
 pub mod port_filter;

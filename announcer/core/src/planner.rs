@@ -391,6 +391,8 @@ pub struct Plan {
     pub kept_vips: BTreeSet<InterfaceVip>,
     /// Routed VIPs without an owner that only other nodes configure on their interfaces.
     pub attached_elsewhere: Arc<BTreeSet<Vip>>,
+    /// Routed VIPs at which this node answers ping.
+    pub ping_addresses: Arc<BTreeSet<Vip>>,
     /// DNS names of Services to resolve.
     pub dns_names: WantedNames,
     /// Ports that routers are to forward, or to stop forwarding.
@@ -535,6 +537,13 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
         plan.node_errors.extend(vips_of_nodes::node_errors(state, config));
         service_plan.update(all, config);
         vip_groups = service_plan.groups.to_planned_groups(state, config);
+        traffic_rules::set_uplinks(
+            &mut service_plan.traffic_rules,
+            &vip_groups,
+            &plan,
+            state,
+            config,
+        );
         plan.traffic_rules = Arc::clone(&service_plan.traffic_rules);
         plan.label_changes =
             node_labels::label_changes(&service_plan.labels, state, config, &mut plan.node_errors);

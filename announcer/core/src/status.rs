@@ -106,6 +106,7 @@ pub fn node_status(
         dhcp_leases: context.services.dhcp_leases,
         dsr: Vec::new(),
         egress: Vec::new(),
+        dropped_packets: Vec::new(),
         lost_nodes: None,
         load_balancers: Vec::new(),
         raft: None,

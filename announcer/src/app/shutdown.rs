@@ -6,8 +6,8 @@ use crate::daemon::Daemon;
 use crate::kept_routes::KeptRoutes;
 use crate::shutdown_resets::{self, PendingResets};
 use crate::{
-    balancer, bgp, cloud, dhcp, election, host_connections, leases, loop_filter, raft,
-    routing_table, vip,
+    balancer, bgp, cloud, dhcp, election, host_connections, leases, loop_filter, ping_replies,
+    raft, routing_table, vip,
 };
 use announcer_core::model::vip_groups::{Ownership, ShutdownProgress};
 use std::time::{Duration, Instant};
@@ -37,6 +37,9 @@ pub(super) async fn run(
     RECORD_TASKS.into_iter().for_each(|task| daemon.abort(task));
     if timeout(STEP_TIMEOUT, daemon.stop(loop_filter::TASK)).await.is_err() {
         tracing::warn!("removing the loop filter timed out, it expires by itself");
+    }
+    if timeout(STEP_TIMEOUT, daemon.stop(ping_replies::TASK)).await.is_err() {
+        tracing::warn!("removing the table for ping replies timed out, it expires by itself");
     }
     if timeout(STEP_TIMEOUT, daemon.stop(cloud::TASK)).await.is_err() {
         tracing::warn!("notify command has not ended in time for the shutdown, killing it");

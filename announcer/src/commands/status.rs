@@ -4,7 +4,7 @@ use crate::bgp::status;
 use crate::config::file::ConfigFile;
 use crate::config::process::HTTP_ADDRESS;
 use crate::config::{self, Environment, http_address};
-use crate::{balancer, dhcp, dsr, egress, lost_nodes, port_mapping, raft};
+use crate::{balancer, dhcp, dsr, egress, lost_nodes, port_filter, port_mapping, raft};
 use announcer_core::manifest::CONFIG_PATH;
 use announcer_core::status::drain::{DrainedAddress, SimulatedDrain};
 use serde::Serialize;
@@ -235,6 +235,7 @@ pub(crate) fn render_status(status: &Status) -> String {
     }
     parts.extend(dsr::status::render(&status.dsr));
     parts.extend(egress::status::render(&status.egress));
+    parts.extend(port_filter::report::render(&status.dropped_packets));
     parts.extend(status.lost_nodes.as_ref().and_then(lost_nodes::status::render));
     parts.extend(dhcp::status::render(&status.dhcp_leases));
     parts.extend(port_mapping::status::render(&status.services));

@@ -3,7 +3,7 @@
 use crate::net::nftables::pairs::TablePairs;
 use crate::net::nftables::{NftablesTable, remove_table};
 use announcer_core::egress::rules::EgressRules;
-use announcer_core::egress::table::{GUARDED_SET, TABLE_SUFFIX, install_batches, pod_set};
+use announcer_core::egress::table::{TABLE_SUFFIX, install_batches, pod_set};
 use announcer_core::model::hello::Sender;
 use announcer_core::wire::nftables::TableKind;
 use std::collections::{BTreeMap, BTreeSet};
@@ -105,10 +105,7 @@ impl EgressTables {
                 self.renew_at = self.check_at;
                 return self.error.clone();
             }
-            // The port filter needs no NAT.
-            Some(_) => {
-                drop(self.install_all(&EgressRules { translations: Vec::new(), ..rules.clone() }))
-            }
+            Some(_) => drop(self.install_all(&EgressRules::default())),
             None => {}
         }
         self.rules = Some(rules.clone());
@@ -161,7 +158,6 @@ fn renew(table: &NftablesTable) -> io::Result<()> {
             break;
         }
     }
-    table.renew_set_addresses(GUARDED_SET, TABLE_LIFETIME)?;
     Ok(())
 }
 

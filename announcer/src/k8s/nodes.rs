@@ -125,6 +125,7 @@ async fn watch_scope(
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
             exclusion: None,
+            tunnel_addresses: Vec::new(),
             labels: Labels::default(),
             addresses: Vec::new(),
         };
@@ -273,6 +274,7 @@ mod tests {
         let (service_labels, addresses) = (BTreeMap::new(), Vec::new());
         Node {
             exclusion: None,
+            tunnel_addresses: Vec::new(),
             name: NodeName(name.to_owned()),
             health,
             service_labels,

@@ -8,6 +8,7 @@ use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use crate::k8s::view::ViewState;
 use announcer_core::bgp::node_peers::read;
 use announcer_core::model::bgp_peer::NodePeers;
+use announcer_core::model::external_ports::ExternalPorts;
 use announcer_core::model::reserved_addresses::ReservedAddressEvent;
 use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::features::FeatureEvent;
@@ -125,11 +126,13 @@ async fn watch_load_balancer_services(
     };
     let to_events = |observed: WatchUpdate<WatchedService>| {
         view.confirm();
+        let mut external_ports = ExternalPorts::default();
         let (key, ips, allows_redirects, event) = match observed {
             WatchUpdate::Applied(WatchedService { service, cluster_ips, allows_redirects }) => {
                 if service.pool_mark().is_some() {
                     seen_tx.send_modify(|seen| seen.has_mark = true);
                 }
+                external_ports = ExternalPorts::of(&service, !cluster_ips.is_empty());
                 let key = service.key.clone();
                 (key, cluster_ips, allows_redirects, ClusterEvent::for_service(service))
             }
@@ -146,8 +149,11 @@ async fn watch_load_balancer_services(
             WatchUpdate::Forbidden => return Vec::new(),
         };
         let reserved = ReservedAddressEvent::ClusterIpsChanged(key.clone(), ips);
-        let mut events =
-            vec![Event::Cluster(ClusterEvent::Reserved(reserved)), Event::Cluster(event)];
+        let mut events = vec![
+            Event::Cluster(ClusterEvent::Reserved(reserved)),
+            Event::Cluster(ClusterEvent::ExternalPortsChanged(key.clone(), external_ports)),
+            Event::Cluster(event),
+        ];
         if scope.needs_backends {
             events.push(Event::Feature(FeatureEvent::Backend(key, allows_redirects)));
         }

@@ -146,11 +146,21 @@ impl NftablesTable {
 
     /// Returns the elements of a set of addresses.
     pub(crate) fn read_set_addresses(&self, set: &str) -> Result<Vec<IpAddr>, NetfilterError> {
-        let parse = |key: &[u8]| {
-            let ipv4 = <[u8; 4]>::try_from(key).map(IpAddr::from);
-            ipv4.or_else(|_| <[u8; 16]>::try_from(key).map(IpAddr::from)).ok()
-        };
-        Ok(self.read_set_keys(set)?.iter().filter_map(|key| parse(key)).collect())
+        Ok(self.read_set_keys(set)?.iter().filter_map(|key| parse_address(key)).collect())
+    }
+
+    /// Returns the elements of a set of addresses with counters, each with its number of packets.
+    pub(crate) fn read_set_counters(
+        &self,
+        set: &str,
+    ) -> Result<Vec<(IpAddr, u64)>, NetfilterError> {
+        let mut counters = Vec::new();
+        for part in self.query(Query::Elements(self.name.table(), set))? {
+            if let ResponseBody::Elements { keys, packets, .. } = part {
+                counters.extend(keys.iter().filter_map(|key| parse_address(key)).zip(packets));
+            }
+        }
+        Ok(counters)
     }
 
     /// The same; `None` if there is no such set.
@@ -414,6 +424,11 @@ fn exchange(
         }
         Ok(false)
     })
+}
+
+fn parse_address(key: &[u8]) -> Option<IpAddr> {
+    let ipv4 = <[u8; 4]>::try_from(key).map(IpAddr::from);
+    ipv4.or_else(|_| <[u8; 16]>::try_from(key).map(IpAddr::from)).ok()
 }
 
 fn rejected(place: u32, errno: i32) -> NetfilterError {

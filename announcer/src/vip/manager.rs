@@ -13,7 +13,8 @@ use crate::net::addresses::{AddressClient, AddressMark, ChangeAddressError};
 use crate::net::link_monitor::{self, LinkMonitorMetrics};
 use crate::net::strict_arp::{StrictArpCheck, has_ipvs_without_strict_arp};
 use crate::net::tcp_sockets;
-use crate::port_filter::PortFilterManager;
+use crate::port_filter::PortFilter;
+use crate::port_filter::report::PortFilterReport;
 use crate::vip::address_order::AddressOrder;
 use crate::vip::gratuitous_arp::{AnnounceMetrics, Announcer};
 use crate::vip::host_addresses::HostAddresses;
@@ -29,7 +30,7 @@ use announcer_core::model::inherited_vips::InheritedByInterface;
 use announcer_core::model::interface::{self, InterfaceAddress, InterfaceName, InterfaceVip};
 use announcer_core::model::interface_input::InstalledByInterface;
 use announcer_core::model::lifetime::Lifetime;
-use announcer_core::model::traffic_rules::{OpenPorts, TrafficRules};
+use announcer_core::model::traffic_rules::TrafficRules;
 use announcer_core::model::vip_groups::OwnershipByInterface;
 use announcer_core::vip::announce_schedule::{AnnounceSchedule, Announcements};
 use announcer_core::vip::lifetimes::{Lifetimes, Protection};
@@ -86,6 +87,8 @@ pub struct VipManagerOutputs {
     pub installed_tx: watch::Sender<Arc<InstalledByInterface>>,
     /// The network configuration of this host, from the link monitor that runs on this thread.
     pub network_tx: watch::Sender<Arc<HostNetwork>>,
+    /// The state of the port filter.
+    pub port_filter_tx: watch::Sender<PortFilterReport>,
 }
 
 /// Options of the thread.
@@ -180,7 +183,7 @@ async fn run_vip_manager(
     let mark = AddressMark::for_instance(&config.instance);
     let addresses = AddressClient::open(mark).context("cannot open a netlink socket")?;
     let (events_tx, events_rx) = mpsc::channel(INTERFACE_EVENT_QUEUE);
-    let VipManagerOutputs { installed_tx, network_tx } = outputs;
+    let VipManagerOutputs { installed_tx, network_tx, port_filter_tx } = outputs;
     let network_rx = network_tx.subscribe();
     let address_order = AddressOrder::new(mark, metrics.links.clone());
     let _link_monitor = AbortOnDrop::spawn(
@@ -211,7 +214,8 @@ async fn run_vip_manager(
     let (instance, left_open) = (config.instance.clone(), left_to_kernel.into_keys().collect());
     let forwarding_rx = inputs.forwarding.as_ref().map(ForwardingTables::subscribe);
     let tables = TableManager {
-        port_filters: PortFilterManager::new(instance.clone()),
+        port_filter: PortFilter::new(&instance, port_filter_tx),
+        has_probed_filter: false,
         fences: FenceManager::new(
             instance,
             own_hello,
@@ -362,8 +366,7 @@ struct Waiting {
     needs_flush: bool,
     /// Until then other addresses are not announced again. `None` once adding it has failed.
     expected_by: Option<Instant>,
-    /// When it is added without them. `None` if its Service asks for what must not come late: without its port filter all ports
-    /// of this host would be open on it, and a late flush would end new connections.
+    /// When it is added without them. `None` if its Service asks for a flush, which would end new connections if it came late.
     deadline: Option<Instant>,
 }
 
@@ -527,7 +530,7 @@ impl VipManager {
         self.host.network().is_synced() && self.wanted.may_all_stay(&left, self.installed())
     }
 
-    /// Removes fences and port filters, except where addresses stay while the process restarts.
+    /// Removes fences and the port filter, except where addresses stay while the process restarts.
     async fn uninstall_tables(&mut self) {
         let ownership = self.ownership();
         let interfaces = wanted_fences(&ownership, &BTreeSet::new(), self.host.network());
@@ -697,13 +700,12 @@ impl VipManager {
                 let needs_flush = rules.flush_conntrack.contains(&vip);
                 let is_urgent = self.takeover_timer.is_pending(&address.interface, vip)
                     && !self.is_forwarded(&address.interface, vip);
-                let is_filtered = matches!(rules.open_ports.get(&vip), Some(OpenPorts::Only(_)));
                 let wait = if is_urgent { TAKEOVER_WAIT } else { TABLES_WAIT };
                 Waiting {
                     revision,
                     needs_flush,
                     expected_by: Some(now + TABLES_WAIT),
-                    deadline: (!is_filtered && !needs_flush).then(|| now + wait),
+                    deadline: (!needs_flush).then(|| now + wait),
                 }
             });
             self.waiting.insert(address, waiting);
@@ -715,6 +717,7 @@ impl VipManager {
             || before.interfaces != interfaces
             || before.fences != fences
             || before.port_rules != port_rules
+            || before.control_plane != *self.wanted.control_plane()
         {
             self.record_addresses_leaving_fence(&before.fences, &fences, revision);
             let to_flush = self.waiting.iter().filter(|(_, waiting)| waiting.needs_flush);
@@ -725,6 +728,7 @@ impl VipManager {
                 interfaces,
                 fences,
                 port_rules,
+                control_plane: self.wanted.control_plane().clone(),
                 to_flush,
                 restarting: None,
             };

@@ -1,4 +1,4 @@
-//! The nftables thread: fences, port filters, forwarding tables and conntrack.
+//! The nftables thread: fences, the port filter, forwarding tables and conntrack.
 //!
 //! ```text
 //!   VIP thread --WantedTables, numbered--> nftables thread --InstalledTables, with that number--> VIP thread
@@ -12,11 +12,13 @@ use crate::forwarding::ForwardingTables;
 use crate::heartbeat::Heartbeat;
 use crate::kernel_features;
 use crate::net::conntrack;
-use crate::port_filter::PortFilterManager;
+use crate::port_filter::PortFilter;
 use announcer_core::fence::WantedFences;
 use announcer_core::kernel_features::KernelFeature;
 use announcer_core::model::interface::{InterfaceAddress, InterfaceName};
+use announcer_core::model::lifetime::Lifetime;
 use announcer_core::model::traffic_rules::TrafficRules;
+use announcer_core::port_filter::FilterRules;
 use anyhow::Context;
 use futures::future::OptionFuture;
 use shared::tasks::{send_if_changed, spawn_thread};
@@ -36,16 +38,26 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct WantedTables {
     /// Grows with every change; 0 until the interfaces are known.
     pub(super) revision: u64,
-    /// All interfaces with all our addresses, for the port filters.
+    /// All interfaces with all our addresses, for the port filter.
     pub(super) interfaces: WantedFences,
     /// The part of them that is announced on a segment.
     pub(super) fences: WantedFences,
     /// `None` until they are known.
     pub(super) port_rules: Option<Arc<TrafficRules>>,
+    /// The control-plane addresses, which are never filtered, also if a Service has had one before.
+    pub(super) control_plane: BTreeSet<IpAddr>,
     /// New addresses whose conntrack entries are deleted, with the revision that has first asked for it.
     pub(super) to_flush: BTreeMap<InterfaceAddress, u64>,
     /// Set at the end: the interfaces whose addresses stay while the process restarts.
     pub(super) restarting: Option<BTreeSet<InterfaceName>>,
+}
+
+impl WantedTables {
+    /// Returns the addresses that this node has for Services, or is about to add.
+    fn service_vips(&self) -> impl Iterator<Item = Vip> {
+        let all = self.interfaces.values().flat_map(|interface| interface.addresses.iter());
+        all.filter(|ip| !self.control_plane.contains(ip)).filter_map(|ip| Vip::new(*ip).ok())
+    }
 }
 
 /// What the kernel has.
@@ -75,7 +87,9 @@ impl InstalledTables {
 /// Owner of all tables of the VIPs.
 pub(super) struct TableManager {
     pub(super) fences: FenceManager,
-    pub(super) port_filters: PortFilterManager,
+    pub(super) port_filter: PortFilter,
+    /// The kernel was asked whether it can have that.
+    pub(super) has_probed_filter: bool,
     pub(super) forwarding: Option<ForwardingTables>,
     pub(super) election_heartbeat: Heartbeat,
 }
@@ -101,6 +115,7 @@ impl TableManager {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut wanted, mut installed) =
             (Arc::new(WantedTables::default()), InstalledTables::default());
+        self.port_filter.inherit();
         loop {
             tokio::select! {
                 biased;
@@ -109,16 +124,17 @@ impl TableManager {
                         return;
                     }
                     let latest = Arc::clone(&wanted_rx.borrow_and_update());
-                    self.sync(&wanted, &latest);
+                    self.sync(&latest);
                     wanted = latest;
                 }
                 _ = tick.tick(), if wanted.revision > 0 => self.verify_and_repair(&wanted),
                 Some(()) = OptionFuture::from(self.forwarding.as_mut().map(ForwardingTables::run)) => {}
             }
             if let Some(restarting) = &wanted.restarting {
-                let timeout = self.fences.time_until_addresses_expire();
-                self.fences.shut_down(restarting, timeout);
-                return self.port_filters.uninstall_all(restarting, timeout);
+                let filter_timeout = self.filter_timeout(&wanted);
+                self.fences.shut_down(restarting, self.fences.time_until_addresses_expire());
+                let has_addresses = wanted.service_vips().next().is_some();
+                return self.port_filter.shut_down(has_addresses, filter_timeout);
             }
             if installed.revision == 0 && self.forwarding.is_some() {
                 // Loads the modules now, and not during the first handover.
@@ -137,30 +153,32 @@ impl TableManager {
         }
     }
 
-    fn sync(&mut self, before: &WantedTables, wanted: &WantedTables) {
+    fn sync(&mut self, wanted: &WantedTables) {
         // The rules were published before the ownership that this follows from, and have to be in place before its addresses.
         if let Some(forwarding) = &mut self.forwarding {
             forwarding.sync();
         }
         self.fences.sync(&wanted.fences);
-        for (interface, fence) in &wanted.interfaces {
-            if before
-                .interfaces
-                .get(interface)
-                .is_some_and(|previous| previous.index != fence.index)
-            {
-                self.port_filters.forget_interface(interface);
-            }
-        }
-        self.sync_port_filters(wanted);
+        self.sync_port_filter(wanted);
     }
 
-    fn sync_port_filters(&mut self, wanted: &WantedTables) {
+    fn sync_port_filter(&mut self, wanted: &WantedTables) {
         let Some(port_rules) = &wanted.port_rules else { return };
-        let vips = wanted.interfaces.iter().flat_map(|(interface, fence)| {
-            fence.addresses.iter().filter_map(move |ip| Some((interface, Vip::new(*ip).ok()?)))
-        });
-        self.port_filters.sync(vips, port_rules);
+        let none = FilterRules::default();
+        let before = self.port_filter.rules().unwrap_or(&none);
+        let rules = FilterRules::new(wanted.service_vips(), port_rules, before);
+        self.port_filter.set_rules(rules, self.filter_timeout(wanted));
+        if !self.has_probed_filter && port_rules.needs_port_filter() {
+            self.has_probed_filter = true;
+            // Loads the modules now, and not during the first takeover.
+            tokio::task::spawn_blocking(kernel_features::has_port_filter);
+        }
+    }
+
+    /// Returns the time after which all addresses have expired if this process ends now, also those behind no fence.
+    fn filter_timeout(&self, wanted: &WantedTables) -> Duration {
+        let count = wanted.interfaces.values().map(|interface| interface.addresses.len()).sum();
+        Lifetime::long(count).fence_entry_timeout().max(self.fences.time_until_addresses_expire())
     }
 
     fn verify_and_repair(&mut self, wanted: &WantedTables) {
@@ -168,16 +186,7 @@ impl TableManager {
         if self.election_heartbeat.is_fresh() {
             self.fences.remove_unopened(&wanted.fences);
         }
-        let has_addresses = wanted.fences.values().any(|fence| !fence.addresses.is_empty());
-        if wanted.port_rules.is_none()
-            && has_addresses
-            && let Err(error) =
-                self.port_filters.renew_inherited(self.fences.time_until_addresses_expire())
-        {
-            tracing::debug!(%error, "failed to renew the port filters of the previous process, retrying");
-        }
-        if !self.port_filters.verify() {
-            self.sync_port_filters(wanted);
-        }
+        let has_addresses = wanted.service_vips().next().is_some();
+        self.port_filter.maintain(has_addresses, self.filter_timeout(wanted));
     }
 }

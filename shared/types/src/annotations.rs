@@ -71,6 +71,8 @@ pub const AVOID_LOST_NODES: &str = "kube-vip.io/avoid-lost-nodes";
 pub const FLUSH_CONNTRACK: &str = "kube-vip.io/flush-conntrack";
 /// `true`: do not filter traffic to ports that the Service does not have.
 pub const IGNORE_SERVICE_SECURITY: &str = "kube-vip.io/ignore-service-security";
+/// The source ranges of a Service whose `spec.loadBalancerSourceRanges` is empty, separated by commas.
+pub const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
 /// Hardware address of the DHCP lease of the Service; written where the user has set none.
 pub const HWADDR: &str = "kube-vip.io/hwaddr";
 /// Addresses to ask a DHCP server for; the last leased ones are written where the user has set none.

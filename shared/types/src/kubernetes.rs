@@ -14,6 +14,7 @@ use crate::lost_nodes::{EndpointDetails, EndpointPort, LostNodeOptions};
 use crate::metal::Location;
 use crate::port_mapping::PortMappingOptions;
 use crate::ready::Ready;
+use crate::source_ranges::SourceRanges;
 use crate::status_conditions::{NodePoolRecord, OutsidePools, PoolRecord, StatusConditions};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -148,9 +149,9 @@ pub struct ServiceOptions {
     /// The valid `spec.externalIPs` of a load balancer.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
     pub external_ips: Box<[Vip]>,
-    /// Whether `spec.loadBalancerSourceRanges` leaves any client out.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_source_ranges: bool,
+    /// The clients that a load balancer admits; `None`: all. Boxed because few Services have any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_ranges: Option<Box<SourceRanges>>,
     /// Labels of a load balancer, for the selectors of pools; without the one that the cloud provider adds.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
@@ -890,4 +891,15 @@ pub struct Node {
     /// Its addresses in the network of the cluster (`InternalIP`).
     #[serde(default)]
     pub addresses: Vec<IpAddr>,
+    /// The addresses at which the tunnels of Calico or Flannel end, from its annotations.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tunnel_addresses: Vec<IpAddr>,
+}
+
+impl Node {
+    /// Returns the addresses by which the cluster reaches it: the first of each family. A kubelet may list all that the host has.
+    pub fn primary_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        let first = |family| self.addresses.iter().copied().find(|ip| Family::of(*ip) == family);
+        [first(Family::V4), first(Family::V6)].into_iter().flatten()
+    }
 }

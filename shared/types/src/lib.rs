@@ -33,6 +33,7 @@ pub mod reason;
 pub mod renumbering;
 pub mod serde_map_as_pairs;
 pub mod settings;
+pub mod source_ranges;
 pub mod spelling;
 pub mod state_machine;
 pub mod status_conditions;

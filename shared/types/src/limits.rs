@@ -15,6 +15,8 @@ pub const MAX_PORTS: usize = 2_048;
 pub const MAX_ADDRESS_PORTS: usize = 4_096;
 /// Entries of `loadBalancerSourceRanges` whose clients avoid lost nodes. More do not get the Service refused.
 pub const MAX_SOURCE_RANGES: usize = 256;
+/// Source ranges of one family that the port filter takes, after they were aggregated. More do not get the Service refused.
+pub const MAX_ENFORCED_SOURCE_RANGES: usize = 1_024;
 /// Entries of `spec.externalIPs` that are read. More do not get the Service refused.
 pub const MAX_EXTERNAL_IPS: usize = 256;
 /// Nodes whose addresses are in the status. With two families that makes [`MAX_ADDRESSES`].

@@ -8,7 +8,7 @@ pub mod problem;
 use crate::kubernetes::Role;
 use candidates::CandidatesStatus;
 use features::{
-    DhcpLeaseStatus, DsrStatus, EgressStatus, LoadBalancerStatus, LostNodesStatus,
+    DhcpLeaseStatus, DroppedPackets, DsrStatus, EgressStatus, LoadBalancerStatus, LostNodesStatus,
     PortMappingStatus, RaftStatus,
 };
 use problem::{NodeProblem, ServiceCause};
@@ -55,6 +55,9 @@ pub struct Status {
     /// Services with egress.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub egress: Vec<EgressStatus>,
+    /// The addresses at which the port filter of this node has dropped packets.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dropped_packets: Vec<DroppedPackets>,
     /// The avoidance of lost nodes, if the process announces Services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_nodes: Option<LostNodesStatus>,

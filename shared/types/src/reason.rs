@@ -82,6 +82,7 @@ pub enum Reason {
     ConnectionsNotKept,
     EgressNeedsRoute,
     MissingRights,
+    TooManySourceRanges,
 
     // Only the plugin shows these.
     WrongType,
@@ -162,6 +163,7 @@ impl Impact {
             | Reason::DSRUnavailable
             | Reason::InterfaceIgnored
             | Reason::LeaseNameIgnored
+            | Reason::TooManySourceRanges
             | Reason::RouteIgnored
             | Reason::ConnectionsNotKept => Self::Harmless,
             // The Service has no address.

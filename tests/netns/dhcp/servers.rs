@@ -80,7 +80,7 @@ async fn life_of_a_lease(
 
 #[tokio::test]
 async fn dnsmasq_lease_works_with_port_filter() -> Result<()> {
-    let segment = start(&[("enable_service_security", "true")]).await?;
+    let segment = start(&[]).await?;
     life_of_a_lease(&segment, &DhcpServer::dnsmasq(&segment, 100..=120, "").await?, true, false)
         .await
 }

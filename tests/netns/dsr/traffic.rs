@@ -3,23 +3,28 @@
 use crate::dhcp::fixture::{IPV4, leased, shell, succeeds, warns};
 use crate::dsr::fixture::{EVENT, Scene, VIPS, names, spec};
 use anyhow::{Result, ensure};
+use futures::future::join_all;
 use serde_json::json;
+use std::net::SocketAddr;
+use std::time::Duration;
 use tests::cluster::service::ECHO;
 use tests::cluster::{SOON, wait};
 use tests::dhcp_servers::DhcpServer;
-use tests::dsr::{NAMED_ECHO, await_shares, count, ensure_kept, open};
+use tests::dsr::{Connection, NAMED_ECHO, await_shares, count, ensure_kept, open};
 use tests::e2e_hosts::{CLIENT, NODES, ipv4, ipv6};
 use tests::local::binary;
 use tests::process::run;
 use tests::scratch::ScratchFolder;
 use tests::segment::echo_clients::{connect, transfer};
+use tokio::time::timeout;
+use types::annotations::SOURCE_RANGES;
 
 #[tokio::test]
 async fn tcp_udp_fragments_and_icmp_errors_reach_all_nodes() -> Result<()> {
     let folder = ScratchFolder::new()?;
     let key = folder.join("key").to_string_lossy().into_owned();
     std::fs::write(&key, "a secret of this test alone")?;
-    let settings = [("enable_service_security", "true"), ("vip_hello_key", &key)];
+    let settings = [("vip_hello_key", key.as_str())];
     let (mut scene, service) = Scene::start(&settings).await?;
     let connections = scene.connect(&VIPS, &NODES).await?;
     let clients = count(connections.iter().map(|connection| &connection.detail));
@@ -148,4 +153,39 @@ async fn nodes_on_bridges_pass_connections_on() -> Result<()> {
     }
     ensure_kept(&mut scene.connect(&VIPS, &NODES).await?, "their start").await?;
     scene.ensure_datagrams_reach_all(VIPS[0]).await
+}
+
+#[tokio::test]
+async fn source_ranges_hold_on_the_nodes_that_the_owner_passes_clients_to() -> Result<()> {
+    let (scene, service) = Scene::start(&[]).await?;
+    let mut kept = scene.connect(&VIPS, &NODES).await?;
+    let lan = &scene.segment;
+    // kube-proxy does not read the annotation.
+    let ranges = |list| json!({"metadata": {"annotations": {SOURCE_RANGES: list}}});
+    service.change(&ranges("203.0.113.0/24,2001:db8::/32")).await?;
+    for node in NODES {
+        let has_ranges = "nft list ruleset | grep -q 2001:db8::/32";
+        wait::answer("the ranges", SOON, || shell(lan, node, has_ranges)).await?;
+    }
+    let targets = VIPS.into_iter().cycle().take(60).map(|vip| SocketAddr::new(vip, NAMED_ECHO));
+    let attempts = targets
+        .map(|target| timeout(Duration::from_secs(1), Connection::open(lan, CLIENT, target)));
+    let answered = join_all(attempts).await.into_iter().filter(Result::is_ok).count();
+    ensure!(answered == 0, "{answered} connections from outside the ranges were answered");
+    for node in NODES {
+        wait::answer(&format!("dropped packets on {node}"), SOON, || async {
+            let dropped = lan.status_of(node).await?.dropped_packets;
+            ensure!(dropped.iter().any(|it| it.outside_source_ranges > 0), "{dropped:?}");
+            Ok(())
+        })
+        .await?;
+    }
+    ensure_kept(&mut kept, "an edit of the ranges").await?;
+
+    service.change(&ranges("198.18.0.250/32,fd98:18::250/128")).await?;
+    for node in NODES {
+        let has_ranges = "nft list ruleset | grep -q 198.18.0.250";
+        wait::answer("the ranges", SOON, || shell(lan, node, has_ranges)).await?;
+    }
+    scene.connect(&VIPS, &NODES).await.map(drop)
 }

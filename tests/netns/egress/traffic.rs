@@ -60,7 +60,7 @@ async fn ensure_udp_and_icmp(scene: &Scene, pod: &Pod, ip: IpAddr, vip: IpAddr) 
 #[tokio::test]
 async fn tcp_udp_and_icmp_of_all_pods_leave_with_the_address_behind_the_port_filter() -> Result<()>
 {
-    let (mut scene, _service, pods) = Scene::start(&[("enable_service_security", "true")]).await?;
+    let (mut scene, _service, pods) = Scene::start(&[]).await?;
     let other = scene.add_pod("default", "n1").await?;
     let only_vips = "nft 'table inet only { chain in { type filter hook input priority 0
         ip saddr 198.18.0.11-198.18.0.13 icmp type echo-request drop
@@ -307,7 +307,7 @@ async fn one_node_advertises_the_address_where_bgp_has_no_election() -> Result<(
 
 #[tokio::test]
 async fn address_with_direct_server_return_has_egress_too() -> Result<()> {
-    let (scene, service, pods) = Scene::start(&[("enable_service_security", "true")]).await?;
+    let (scene, service, pods) = Scene::start(&[]).await?;
     let mut flows = scene.connect(&pods).await?;
     scene.segment.translate_like_kube_proxy(&VIPS).await?;
     scene.segment.set_endpoints("mail", &NODES.map(str::to_owned)).await?;

@@ -36,13 +36,14 @@ use types::address::{MacAddress, Vip};
 use types::kubernetes::{Protocol, ServicePort};
 use types::state_machine::Time;
 
-const TABLE: &str = "kube-vip.ports-svc/eth0";
+const TABLE: &str = "table inet kube-vip.ports.";
 
 /// The thread in a node's namespace, and what it is told.
 struct Fixture {
     ownership_tx: watch::Sender<Arc<OwnershipByInterface>>,
     routed_vips_tx: watch::Sender<Arc<BTreeSet<InterfaceVip>>>,
     port_rules_tx: watch::Sender<LatestPortRules>,
+    control_plane_tx: watch::Sender<Option<BTreeSet<IpAddr>>>,
     shutdown_tx: watch::Sender<bool>,
     installed_rx: watch::Receiver<Arc<InstalledByInterface>>,
     ended_rx: oneshot::Receiver<anyhow::Result<()>>,
@@ -98,6 +99,7 @@ impl Fixture {
         let (ownership_tx, ownership_rx) = watch::channel(Arc::default());
         let (routed_vips_tx, routed_vips_rx) = watch::channel(Arc::default());
         let (port_rules_tx, port_rules_rx) = watch::channel(None);
+        let (control_plane_tx, control_plane_rx) = watch::channel(None);
         let (shutdown_tx, shutdown_rx) = watch::channel(false);
         let (installed_tx, installed_rx) = watch::channel(Arc::default());
         let inputs = VipManagerInputs {
@@ -107,12 +109,13 @@ impl Fixture {
             layer2_rx: watch::channel(Layer2Plan::default()).1,
             port_rules_rx,
             inherited_rx: watch::channel(Default::default()).1,
-            control_plane_rx: watch::channel(None).1,
+            control_plane_rx,
             forwarding: None,
             shutdown_rx,
         };
         let network_tx = watch::Sender::new(Arc::default());
-        let outputs = VipManagerOutputs { installed_tx, network_tx };
+        let port_filter_tx = watch::Sender::default();
+        let outputs = VipManagerOutputs { installed_tx, network_tx, port_filter_tx };
         let started = segment
             .node
             .start(move || async move { manager::start(settings, metrics, inputs, outputs) })
@@ -122,6 +125,7 @@ impl Fixture {
             ownership_tx,
             routed_vips_tx,
             port_rules_tx,
+            control_plane_tx,
             shutdown_tx,
             installed_rx,
             ended_rx,
@@ -189,7 +193,7 @@ impl Fixture {
             port_rules_tx,
             shutdown_tx,
             installed_rx,
-            registry: _,
+            ..
         } = self;
         drop((ownership_tx, routed_vips_tx, port_rules_tx, shutdown_tx, installed_rx));
         let _ = ended_rx.blocking_recv();
@@ -230,7 +234,9 @@ fn open<const N: usize>(ports: [(&str, OpenPorts); N]) -> TrafficRules {
 fn port_filter_follows_owned_vips_and_their_ports() {
     let mut fixture = Fixture::start(Segment::make());
     let ports = || [("192.0.2.7", only(80)), ("fd00::7", only(53)), ("192.0.2.8", only(90))];
-    fixture.set_port_rules(open(ports()));
+    // With a flush the wait for the tables has no deadline, so the order shows also on a busy machine.
+    let flush_conntrack = BOTH.into_iter().map(vip).collect();
+    fixture.set_port_rules(TrafficRules { flush_conntrack, ..open(ports()) });
     fixture.own(&["192.0.2.7", "fd00::7"]);
     fixture.until_installed(&["192.0.2.7", "fd00::7"]);
     let listed = fixture.port_filters();
@@ -407,6 +413,18 @@ fn addresses_that_cannot_be_added_hold_back_no_announcement() {
 }
 
 #[test]
+fn address_of_a_service_is_opened_when_the_control_plane_gets_it() {
+    let mut fixture = Fixture::start(Segment::make());
+    fixture.set_port_rules(open([("192.0.2.7", only(80))]));
+    fixture.own(&["192.0.2.7"]);
+    fixture.until_installed(&["192.0.2.7"]);
+    fixture.until_listed(&["192.0.2.7 . tcp . 80"]);
+    fixture.control_plane_tx.send_replace(Some([vip("192.0.2.7").ip()].into()));
+    fixture.set_port_rules(open([]));
+    eventually("the filter is gone", || fixture.port_filters().is_empty().then_some(()));
+}
+
+#[test]
 fn deleted_port_filter_is_reinstalled() {
     let mut fixture = Fixture::start(Segment::make());
     fixture.set_port_rules(open([("192.0.2.7", only(80))]));
@@ -423,9 +441,8 @@ fn stale_port_filter_stays_until_rules_are_known() {
     fixture.set_port_rules(ports());
     fixture.own(&["192.0.2.7"]);
     fixture.until_installed(&["192.0.2.7"]);
+    fixture.until_listed(&["192.0.2.7 . tcp . 80"]);
     let segment = fixture.crash();
-    let before = nft(&segment.node, "list ruleset");
-    assert!(before.contains("192.0.2.7 . tcp . 80"), "{before}");
     nft(&segment.node, "add table netdev kube-vip.ports-svc/eth9");
 
     let mut fixture = Fixture::start(segment);
@@ -448,6 +465,7 @@ fn departing_vip_stays_filtered_and_shutdown_cleans_up() {
     fixture.set_port_rules(open([("192.0.2.7", only(80)), ("192.0.2.8", only(80))]));
     fixture.own(&["192.0.2.7", "192.0.2.8"]);
     fixture.until_installed(&["192.0.2.7", "192.0.2.8"]);
+    fixture.until_listed(&["192.0.2.7 . tcp . 80"]);
     // The Service is gone, and nobody has said yet that its address is not owned any more.
     fixture.set_port_rules(open([("192.0.2.8", only(90))]));
     fixture.until_listed(&["192.0.2.8 . tcp . 90", "192.0.2.7 . tcp . 80"]);
@@ -509,6 +527,7 @@ fn segment_during_restart() -> Segment {
     fixture.set_port_rules(open([("192.0.2.7", only(80))]));
     fixture.own(&BOTH);
     fixture.until_installed(&BOTH);
+    fixture.until_listed(&["192.0.2.7 . tcp . 80"]);
     let shutdown = ShutdownProgress::LeftToKernel;
     let restarting = Ownership { settled: true, shutdown, ..Ownership::default() };
     fixture.own_in(&BOTH, restarting);

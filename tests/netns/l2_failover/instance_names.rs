@@ -108,17 +108,16 @@ async fn renamed_daemon_set_takes_its_addresses_and_leaves_those_of_the_static_p
     let _api_server = open_api_server(&segment)?;
     segment.expose("web", &WEB, segment.nodes()).await?;
     segment.start_announcer(STATIC_POD, &control_plane("false"))?;
-    let filtered = [("instance_name", "first"), ("enable_service_security", "true")];
-    segment.start_announcer(NODE, &filtered)?;
+    segment.start_announcer(NODE, &[("instance_name", "first")])?;
     await_api_with(&segment, "cp", MARK_OF_CP).await?;
     wait::answer("the port filter", SOON, || async {
-        let filter = nft(&segment, NODE, "list table netdev kube-vip.ports-first/eth0").await?;
+        let filter = nft(&segment, NODE, "list table inet kube-vip.ports.a-first/all").await?;
         ensure!(WEB.iter().all(|address| filter.contains(&address.to_string())), "{filter}");
         Ok(())
     })
     .await?;
 
-    // The port filter of a killed process never expires.
+    // The port filter of a killed process lasts longer than this test.
     segment.announcer(STATIC_POD)?.signal("STOP").await?;
     segment.announcer(NODE)?.kill().await?;
     segment.start_announcer(NODE, &[("instance_name", "second")])?;

@@ -11,7 +11,8 @@ use tests::local::cloud_provider;
 use tests::process::{Running, output};
 use types::annotations::{LOADBALANCER_IPS, WITHOUT_ENDPOINTS};
 use types::limits::{
-    MAX_ADDRESS_LIST_LEN, MAX_ADDRESS_PORTS, MAX_ADDRESSES, MAX_FINALIZERS, MAX_PORTS,
+    MAX_ADDRESS_LIST_LEN, MAX_ADDRESS_PORTS, MAX_ADDRESSES, MAX_ENFORCED_SOURCE_RANGES,
+    MAX_FINALIZERS, MAX_PORTS,
 };
 
 /// The limit of both manifests.
@@ -47,12 +48,16 @@ fn large(number: usize, addresses: usize, ports: usize) -> NewService {
     // The cloud provider adds one.
     let finalizers: Vec<_> =
         (1..MAX_FINALIZERS).map(|index| format!("{}.example/{index}", "x".repeat(63))).collect();
+    let ranges = (0..MAX_ENFORCED_SOURCE_RANGES).flat_map(|index| {
+        [format!("10.{}.{}.1/32", index / 256, index % 256), format!("2001:db8:{index:x}::/64")]
+    });
+    let ranges: Vec<_> = ranges.collect();
     NewService::called(&format!("large-{number}"))
         .annotated(WITHOUT_ENDPOINTS, "true")
         .annotated(LOADBALANCER_IPS, &format!("{:MAX_ADDRESS_LIST_LEN$}", list.join(",")))
         .with(&json!({
             "metadata": {"annotations": annotations, "finalizers": finalizers},
-            "spec": {"ports": ports, "allocateLoadBalancerNodePorts": false},
+            "spec": {"ports": ports, "allocateLoadBalancerNodePorts": false, "loadBalancerSourceRanges": ranges},
         }))
 }
 
@@ -84,7 +89,7 @@ async fn services_at_all_limits_fit_manifest_memory_limit() -> Result<()> {
     let provider = cloud_provider(segment.api.provider())?;
     // The second process lists the Services with their statuses.
     for (name, host) in [("first", 100), ("second", 101)] {
-        segment.start_announcers(&[("enable_service_security", "true")])?;
+        segment.start_announcers(&[])?;
         for (service, addresses) in &services {
             assert_eq!(
                 service.addresses_within(LATER * 10).await?.len(),

@@ -91,21 +91,20 @@ async fn slow_cluster_without_hellos_keeps_one_leader() -> Result<()> {
 async fn restart_without_the_api_keeps_each_address_until_another_node_announces_it() -> Result<()>
 {
     let mut segment = BareSegment::with_slow_hellos(2).await?;
-    let settings = [("enable_service_security", "true")];
     let local = [ipv4(101), ipv6(101)];
     let policy = json!({"spec": {"externalTrafficPolicy": "Local", "ports": [{"port": 80}]}});
     let _web = segment.expose("web", &[ipv4(100)], segment.nodes()).await?;
     let service = segment.expose_with("local", &local, &["n1".to_owned()], &policy).await?;
-    segment.start_announcer("n1", &settings)?;
+    segment.start_announcer("n1", &[])?;
     for address in [ipv4(100), local[0], local[1]] {
         await_owner(&segment, address, "n1").await?;
     }
-    segment.start_announcer("n2", &settings)?;
+    segment.start_announcer("n2", &[])?;
     segment.api_way("n1", Way::Silent).await?;
     for _ in 0..2 {
         segment.announcer("n1")?.signal("TERM").await?;
         segment.announcer("n1")?.ended(SOON).await?;
-        segment.start_announcer("n1", &settings)?;
+        segment.start_announcer("n1", &[])?;
         await_kept(&mut segment).await?;
     }
     let end = Instant::now() + OUTAGE;

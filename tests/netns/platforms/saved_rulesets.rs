@@ -35,7 +35,6 @@ async fn fence_handle(lan: &Lan, node: &str) -> Result<String> {
 
 #[tokio::test]
 async fn saved_service_tables_load_with_and_without_egress_hook() -> Result<()> {
-    let settings = [("enable_service_security", "true")];
     for (kernel, part) in [("", "hook egress"), (UBUNTU_22, "table arp")] {
         let mut segment = BareSegment::with_slow_hellos(2).await?;
         let _server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping").await?;
@@ -46,7 +45,7 @@ async fn saved_service_tables_load_with_and_without_egress_hook() -> Result<()> 
             shell(&segment, node, &second).await?;
         }
         segment.wrapper = without(kernel)?;
-        segment.start_announcers(&settings)?;
+        segment.start_announcers(&[])?;
         let service = expose(&segment, "web", BOTH, &[]).await?;
         leased(&service, 2).await?;
         let annotations = service.now().await?.metadata.annotations.unwrap_or_default();
@@ -56,7 +55,7 @@ async fn saved_service_tables_load_with_and_without_egress_hook() -> Result<()> 
         let tables = [
             part,
             "other1",
-            "kube-vip.ports-",
+            "kube-vip.ports.",
             "kube-vip.macs-",
             "ip kube-vip.forward.",
             "ip6 kube-vip.forward.",

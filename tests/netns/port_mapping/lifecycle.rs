@@ -169,7 +169,7 @@ async fn mapping_survives_expiry_and_router_restart_until_disabled() -> Result<(
         web.change(&annotated(json!({FORWARD_UPNP: "true"}))).await?;
         await_record(&web, record).await?;
 
-        home.segment.start_announcers(&[("enable_service_security", "true")])?;
+        home.segment.start_announcers(&[])?;
         assert_eq!(await_record(&web, "").await?, ["198.18.0.100 VIP [80]"]);
         ensure!(home.fetch(PUBLIC, 80).await.is_err(), "open without the setting");
         await_warning(&web, "PortMappingIgnored", "enable_upnp").await

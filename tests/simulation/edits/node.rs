@@ -131,6 +131,7 @@ pub(super) fn node_object(index: usize, labels: Labels) -> kubernetes::Node {
         health: NodeHealth::HEALTHY,
         service_labels: BTreeMap::new(),
         exclusion: None,
+        tunnel_addresses: Vec::new(),
         labels,
         addresses: vec![address(0, Family::V4, 11 + index as u8)],
     }

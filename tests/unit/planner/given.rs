@@ -7,6 +7,7 @@ use announcer_core::cloud::Assignment;
 use announcer_core::cloud::planning::CloudState;
 use announcer_core::dns::{DnsTracker, LookupResult};
 use announcer_core::model::config::{Config, PeerSource};
+use announcer_core::model::external_ports::ExternalPorts;
 use announcer_core::model::heard_members::HeardNodes;
 use announcer_core::model::hello::{Epoch, GroupId};
 use announcer_core::model::host_network::NetworkEvent;
@@ -233,7 +234,7 @@ impl<'a> Given<'a> {
     /// Returns the events for a Kubernetes object or another fact.
     pub(crate) fn events(&mut self, entry: &Value) -> Result<Vec<Event>> {
         match entry["kind"].as_str() {
-            Some("Service") => Ok(vec![self.service(entry)?]),
+            Some("Service") => self.service(entry),
             Some("EndpointSlice") => Ok(vec![self.slice(entry)?]),
             Some("Node") => self.node(entry),
             Some(kind) => bail!("unknown kind {kind}"),
@@ -241,7 +242,7 @@ impl<'a> Given<'a> {
         }
     }
 
-    fn service(&mut self, object: &Value) -> Result<Event> {
+    fn service(&mut self, object: &Value) -> Result<Vec<Event>> {
         check_fields::<core::Service>(object)?;
         let read = |object: &Value| -> Result<_> {
             Ok(convert::convert_service(ServiceObject::deserialize(object)?))
@@ -255,7 +256,10 @@ impl<'a> Given<'a> {
             ensure!(read(&without)? != service, "the program does not read the annotation {name}");
         }
         self.services.insert(service.key.to_string());
-        Ok(Event::Cluster(ClusterEvent::for_service(service)))
+        let cluster_ips = convert::cluster_ips(&ServiceObject::deserialize(object)?);
+        let external = ExternalPorts::of(&service, !cluster_ips.is_empty());
+        let external = ClusterEvent::ExternalPortsChanged(service.key.clone(), external);
+        Ok([external, ClusterEvent::for_service(service)].map(Event::Cluster).into())
     }
 
     fn slice(&self, object: &Value) -> Result<Event> {

@@ -6,7 +6,7 @@ use announcer_core::model::bgp_peer::{DEFAULT_HOLD_TIME, PeerConfig, UpdateSourc
 use announcer_core::model::config::Config;
 use announcer_core::model::interface::{InterfaceName, InterfaceVip};
 use announcer_core::model::problems::{NodeError, Warnings};
-use announcer_core::model::traffic_rules::OpenPorts;
+use announcer_core::model::traffic_rules::{OpenPorts, RestrictedPorts};
 use announcer_core::model::vip_groups::{EligibleNodes, VipGroups};
 use announcer_core::planner::{Plan, StatusUpdate};
 use announcer_core::pool_networks::plan::NetworkPlan;
@@ -49,6 +49,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         shutdown_resets: _,
         endpoint_checks: _,
         routed_vips,
+        ping_addresses,
         // A part of `routed_vips`.
         kept_vips: _,
         dns_names,
@@ -123,6 +124,11 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
     view.extend(vlans_and_gateways(networks));
     view.insert("withheldVips".to_owned(), json!(texts(withheld_vips.keys())));
     view.insert("configuredElsewhere".to_owned(), json!(texts(attached_elsewhere.iter())));
+    view.insert(
+        "restrictedPorts".to_owned(),
+        by_text(&traffic.restricted_ports, |all| restricted_ports(all)),
+    );
+    view.insert("answersPing".to_owned(), json!(texts(ping_addresses.iter())));
     view.insert("soleVips".to_owned(), json!(texts(sole_vips)));
     view
 }
@@ -209,6 +215,14 @@ fn open_ports(ports: &OpenPorts) -> Value {
         OpenPorts::All => json!("all"),
         OpenPorts::Only(ports) => json!(ports.iter().map(port).collect::<Vec<_>>()),
     }
+}
+
+fn restricted_ports(all: &[RestrictedPorts]) -> Value {
+    let mut by_port = BTreeMap::new();
+    for RestrictedPorts { ports, clients } in all {
+        by_port.extend(ports.iter().map(|one| (port(one), texts(clients.iter()))));
+    }
+    json!(by_port)
 }
 
 fn port(port: &ServicePort) -> String {

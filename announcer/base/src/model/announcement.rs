@@ -105,6 +105,19 @@ impl Announcement {
         !self.layer2 && self.is_announced()
     }
 
+    /// Returns whether nodes put them on an interface although they are reached by routes.
+    pub fn attaches_vips(&self, config: &Config) -> bool {
+        if self.cloud {
+            return true;
+        }
+        self.is_routed() && config.bgp.as_ref().is_some_and(|bgp| bgp.attach_vips)
+    }
+
+    /// Returns whether nodes put them on an interface, in any mode.
+    pub fn puts_vips_on_nodes(&self, config: &Config) -> bool {
+        self.is_announced() && (self.layer2 || self.attaches_vips(config))
+    }
+
     /// Returns whether this program has routes to them, in BGP or in the kernel table.
     pub const fn has_routes(&self) -> bool {
         self.bgp || self.routing_table

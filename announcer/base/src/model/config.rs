@@ -139,7 +139,7 @@ impl Config {
             ownership_mode: OwnershipMode::Single,
             update_status: true,
             label_node: false,
-            port_filter: false,
+            port_filter: true,
             port_mapping: false,
             keep_connections: true,
             dsr: false,

@@ -132,6 +132,18 @@ pub(crate) fn is_host_link(links: &Links, link: &KernelInterface, has_subnet: bo
     }
 }
 
+/// Returns whether what arrives on `link` comes from other hosts, by a cable or through a VPN, and not from pods of this one.
+#[must_use]
+pub fn leads_to_other_hosts(links: &Links, link: &KernelInterface) -> bool {
+    match link.kind {
+        InterfaceKind::Card => link.interface.name.0 != "lo",
+        InterfaceKind::Bond(_) | InterfaceKind::ChildOf(_) | InterfaceKind::MacvlanOf(_) => true,
+        InterfaceKind::Bridge => !directly_below(links, link).is_empty(),
+        // WireGuard, tun and PPP have no hardware address, unlike the interfaces to pods.
+        InterfaceKind::Virtual | InterfaceKind::Other => link.interface.mac.is_none(),
+    }
+}
+
 fn is_in_bond(links: &Links, link: &KernelInterface) -> bool {
     let master = link.master.and_then(|index| links.get(&index));
     master.is_some_and(|master| matches!(master.kind, InterfaceKind::Bond(_)))

@@ -78,6 +78,12 @@ pub(super) fn finding(problem: NodeProblem, subjects: &str) -> Finding {
             remedy,
         ),
         ProblemKind::LostBackends => lost_nodes::redirect_warning(&cause, &remedy),
+        ProblemKind::PortFilter => Finding::warning(
+            "nftables",
+            cause,
+            "other ports of this node may be open at the addresses of Services, and only kube-proxy enforces source ranges",
+            remedy,
+        ),
         ProblemKind::NotAnnounced => Finding::warning(
             "service",
             format!("not announced: {subjects} ({cause})"),

@@ -59,6 +59,7 @@ fn node(name: &str, health: NodeHealth) -> Event {
         health,
         service_labels: BTreeMap::new(),
         exclusion: None,
+        tunnel_addresses: Vec::new(),
         labels: Labels::default(),
         addresses: Vec::new(),
     }))
@@ -598,6 +599,7 @@ fn node_at(name: &str, ip: &str, labels: &[(&str, &str)]) -> Event {
         health: NodeHealth::HEALTHY,
         service_labels: BTreeMap::new(),
         exclusion: None,
+        tunnel_addresses: Vec::new(),
         labels: Labels::new(labels.iter().copied()),
         addresses: vec![ip.parse().unwrap()],
     }))

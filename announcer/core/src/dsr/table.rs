@@ -59,7 +59,7 @@ pub const HERE_COUNTER: &str = "here";
 pub const STEERING_TTL: u8 = FIRST_ROUND_TTL;
 
 const BASE_CHAIN: &str = "steer";
-/// After fence, port filter and the translation of leased hardware addresses.
+/// After the fence and the translation of leased hardware addresses.
 const DEVICE_PRIORITY: i32 = 10;
 /// After reassembly, and before conntrack.
 const IP_PRIORITY: i32 = -350;

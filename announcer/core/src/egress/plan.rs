@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use types::address::Vip;
 use types::egress::EgressRequest;
-use types::kubernetes::{NodeName, ServiceKey, ServicePort};
+use types::kubernetes::{NodeName, ServiceKey};
 
 /// All that this node has to know. Plans share what has not changed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -76,8 +76,6 @@ pub struct EgressAddress {
     pub next_holders: Holders,
     /// The blocks of this node differ from the record.
     pub own_blocks_changed: bool,
-    /// The ports that the port filter allows, if that is on.
-    pub open_ports: Option<Arc<BTreeSet<ServicePort>>>,
 }
 
 /// Source ports that a node may use.

@@ -9,7 +9,6 @@ use crate::model::eligible_service::{AnnotationChanges, Contribution, EligibleSe
 use crate::model::port_blocks::{AnswerPlan, Block, Holders};
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning};
 use crate::model::state::State;
-use crate::model::traffic_rules::{OpenPorts, TrafficRules};
 use crate::model::vip_groups::EligibleNodes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -108,11 +107,10 @@ pub(crate) struct Changed<'a, 'b> {
     pub(crate) client_ports: &'b dyn Fn() -> BTreeSet<ServicePort>,
 }
 
-/// Replaces what is `planned` for the `changed` Services. Their addresses leave the port filter in `rules`, which would drop the answers.
+/// Replaces what is `planned` for the `changed` Services.
 pub(crate) fn replace_services(
     planned: &mut Arc<EgressPlan>,
     changed: &Changed<'_, '_>,
-    rules: &mut TrafficRules,
     own: &EgressState,
     state: &State,
     config: &Config,
@@ -132,16 +130,9 @@ pub(crate) fn replace_services(
     let mut addresses = BTreeMap::new();
     for (vip, mut users) in users {
         users.sort_by_key(|user| user.service.created);
-        let Some(mut address) = plan_address(vip, &users, changed, own, state, config) else {
-            continue;
-        };
-        // The egress table takes over the filter: it knows which packets are return traffic.
-        if let Some(filter) = rules.open_ports.get_mut(&vip)
-            && let OpenPorts::Only(ports) = std::mem::replace(filter, OpenPorts::All)
-        {
-            address.open_ports = Some(Arc::new(&*ports | &address.answers.service_ports));
+        if let Some(address) = plan_address(vip, &users, changed, own, state, config) {
+            addresses.insert(vip, Arc::new(address));
         }
-        addresses.insert(vip, Arc::new(address));
     }
     let known_services = changed.keys.iter().filter_map(|key| planned.services.get_key_value(key));
     let known_addresses =
@@ -220,7 +211,6 @@ fn plan_address(
             own_ports: Some(Ports::All),
             next_holders: Holders::new(),
             own_blocks_changed: false,
-            open_ports: None,
         });
     }
     let recorded = users.iter().find_map(|user| own.records.get(&user.service.key)?.get(&vip));
@@ -248,7 +238,6 @@ fn plan_address(
         own_ports,
         next_holders,
         own_blocks_changed,
-        open_ports: None,
     })
 }
 

@@ -1,16 +1,15 @@
 //! What the kernel of this node has to do for egress.
 
 use crate::egress::networks::InternalNetworks;
-use crate::egress::plan::{ControlPlaneAddresses, EgressPlan, EgressService, Ports};
+use crate::egress::plan::{ControlPlaneAddresses, EgressService, Ports};
 use crate::egress::record::SpareBlock;
 use crate::wire::nftables::rule::icmp;
 use crate::wire::nftables::uapi::{IPPROTO_TCP, IPPROTO_UDP};
 use ipnet::IpNet;
 use rangemap::RangeInclusiveSet;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
-use std::sync::Arc;
 use types::address::{Family, Vip};
 use types::kubernetes::ServicePort;
 
@@ -25,24 +24,13 @@ pub struct EgressRules {
     pub translations: Vec<Translation>,
     /// The VIP of each pod address, also while this node has no ports of it.
     pub vip_by_pod: BTreeMap<IpAddr, Vip>,
-    /// VIPs that take new connections only on these ports.
-    pub guarded: BTreeMap<Vip, Arc<BTreeSet<ServicePort>>>,
 }
 
 impl EgressRules {
-    /// Returns the port filter of `plan`, without translations.
-    pub(super) fn guarding(plan: &EgressPlan) -> Self {
-        let addresses = plan.addresses.iter();
-        let guarded =
-            addresses.filter_map(|(vip, address)| Some((*vip, address.open_ports.clone()?)));
-        Self { guarded: guarded.collect(), ..Self::default() }
-    }
-
     /// Returns whether there is anything to do for `family`.
     #[must_use]
     pub fn has_family(&self, family: Family) -> bool {
         self.translations.iter().any(|translation| translation.family == family)
-            || self.guarded.keys().any(|vip| vip.family() == family)
     }
 
     pub(super) fn by_pod(&self) -> BTreeMap<IpAddr, &Translation> {

@@ -16,38 +16,25 @@
 //!       meta l4proto tcp snat to 192.0.2.10:24576-28671                   # and UDP and ICMP; or all protocols, without ports
 //!       drop                                                              # if it is strict
 //!     }
-//!     chain prerouting { type filter hook prerouting priority -140;       # with the port filter
-//!       ip daddr @guarded ct state invalid,new goto guard
-//!     }
 //!   }
 //! ```
 //!
 //! A chain of the type `nat` sees a connection until its first packet has left, so what it drops stays dropped, and others cost nothing.
-//! At priority 99 it comes before the masquerading of network plugins, whichever table is older. Only `pods_…` and `guarded` expire.
+//! At priority 99 it comes before the masquerading of network plugins, whichever table is older. Only `pods_…` expire.
 
 use crate::egress::plan::Ports;
 use crate::egress::rules::{EgressRules, Translation};
-use crate::wire::nftables::rule::{IIF, META_L4PROTO, Rule, TH_DPORT, daddr, icmp, saddr, th};
-use crate::wire::nftables::uapi::{
-    IPPROTO_TCP, IPS_DST_NAT, NF_CT_STATE_INVALID_BIT, NF_CT_STATE_NEW_BIT, NF_INET_POST_ROUTING,
-    NF_INET_PRE_ROUTING,
-};
+use crate::wire::nftables::rule::{Rule, daddr, saddr, th};
+use crate::wire::nftables::uapi::{IPPROTO_TCP, IPS_DST_NAT, NF_INET_POST_ROUTING};
 use crate::wire::nftables::{Batch, Element, ElementLifetime, KeyType, Set, TableName};
 use std::time::Duration;
 use types::address::Family;
 
 /// Stands for the interface in the names of the tables, which have none.
 pub const TABLE_SUFFIX: &str = "pods";
-/// Name of the set of VIPs with a port filter.
-pub const GUARDED_SET: &str = "guarded";
 
 const NAT_CHAIN: &str = "postrouting";
-const FILTER_CHAIN: &str = "prerouting";
-const GUARD_CHAIN: &str = "guard";
 const NAT_PRIORITY: i32 = 99;
-/// After the ring has passed on what it does not know, and before kube-proxy translates.
-const FILTER_PRIORITY: i32 = -140;
-const LOOPBACK_INDEX: u32 = 1;
 const LAST_PRIVILEGED_PORT: u16 = 1_023;
 /// Limit of the elements or ranges in one transaction, which must fit into the socket buffer.
 const MAX_PER_BATCH: usize = 2_000;
@@ -80,22 +67,6 @@ pub fn install_batches(
         batches.extend(translation_batches(empty, index, &chain, translation));
         let pods: Vec<_> = translation.pods.iter().copied().map(Element::from_address).collect();
         last = last.add_elements(&set, &pods, Some(lifetime));
-    }
-    let guarded = rules.guarded.iter().filter(|(vip, _)| vip.family() == family);
-    let vips: Vec<_> = guarded.clone().map(|(vip, _)| Element::from_address(vip.ip())).collect();
-    if !vips.is_empty() {
-        let set = Set::expiring(GUARDED_SET, 1, KeyType::address(family));
-        let is_new = Rule::new().in_set(daddr(family), &set);
-        let is_new = is_new.ct_state(NF_CT_STATE_INVALID_BIT | NF_CT_STATE_NEW_BIT);
-        first = (first.add_set(&set, None).add_chain(GUARD_CHAIN))
-            .add_base_chain(FILTER_CHAIN, "filter", NF_INET_PRE_ROUTING, FILTER_PRIORITY)
-            .add_rules(FILTER_CHAIN, [is_new.goto(GUARD_CHAIN)]);
-        let ports = guarded.flat_map(|(vip, ports)| {
-            ports.iter().map(|port| Element::with_service_port(vip.ip(), *port))
-        });
-        batches.extend(guard_batches(empty, family, &Vec::from_iter(ports)));
-        let chunks = vips.chunks(MAX_PER_BATCH);
-        batches.extend(chunks.map(|chunk| empty().add_elements(&set, chunk, Some(lifetime))));
     }
     [first].into_iter().chain(batches).chain([last]).collect()
 }
@@ -139,19 +110,4 @@ fn translation_batches(
     let ranges: Vec<_> = translation.destinations.iter().cloned().collect();
     let elements = ranges.chunks(MAX_PER_BATCH).map(|chunk| empty().add_intervals(&set, chunk));
     std::iter::once(chains).chain(elements).collect()
-}
-
-fn guard_batches(empty: impl Fn() -> Batch, family: Family, ports: &[Element]) -> Vec<Batch> {
-    let key = KeyType::address_and_port(family);
-    let set = Set { name: "allowed", id: 1, key, lifetime: ElementLifetime::Permanent };
-    let rules = [
-        Rule::new().eq(IIF, LOOPBACK_INDEX.to_ne_bytes()).accept(),
-        Rule::new().l4proto(icmp(family)).accept(),
-        Rule::new().concat_in_set(&[daddr(family), META_L4PROTO, TH_DPORT], &set).accept(),
-        Rule::new().drop(),
-    ];
-    let elements = ports.chunks(MAX_PER_BATCH).map(|chunk| empty().add_elements(&set, chunk, None));
-    std::iter::once(empty().add_set(&set, None).add_rules(GUARD_CHAIN, rules))
-        .chain(elements)
-        .collect()
 }

@@ -53,7 +53,6 @@ fn facts(request: EgressRequest) -> Facts {
         own_ports: Some(Ports::Range(BLOCK.ports())),
         next_holders: Default::default(),
         own_blocks_changed: false,
-        open_ports: None,
     };
     let plan = EgressPlan {
         services: [(key.clone(), Arc::new(service))].into(),

@@ -47,7 +47,7 @@ fn network_with(addresses: impl IntoIterator<Item = HostAddress>) -> HostNetwork
 
 #[test]
 fn ended_process_loses_only_the_owned_addresses() {
-    let kinds = [TableKind::Fence, TableKind::PortFilter];
+    let kinds = [TableKind::Fence, TableKind::PortFilterA];
     let tables = kinds.map(|kind| table(kind, "svc", &[1, 2])).into();
     let network = network_with([left_address(1), left_address(2)]);
     let leftovers = find_leftovers(&ips(&[1, 3]), tables, &BTreeSet::new(), &network);

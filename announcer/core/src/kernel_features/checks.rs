@@ -6,6 +6,7 @@ use crate::balancer::redirect::{self, Redirect};
 use crate::fence::table::{IIF_AND_0, LIVE_SET, WithoutEgress, sender_tables};
 use crate::forwarding::rules::ForwardingRules;
 use crate::forwarding::table;
+use crate::port_filter;
 use crate::wire::nftables::rule::{FIB_DADDR_TYPE, Rule, saddr};
 use crate::wire::nftables::uapi::{IPPROTO_TCP, NF_INET_PRE_ROUTING};
 use crate::wire::nftables::{Batch, ElementLifetime, Hook, KeyType, Set, TableFamily, TableName};
@@ -49,6 +50,12 @@ fn with_live_set(rules: impl IntoIterator<Item = Rule>) -> Batch {
 #[must_use]
 pub fn sender_rules() -> Batch {
     sender_tables(TABLE, WithoutEgress { ipv6: Some(Ipv6Addr::LOCALHOST), ..Default::default() })
+}
+
+/// The table of [`port_filter::table`].
+#[must_use]
+pub fn port_filter(has_counters: bool) -> Batch {
+    port_filter::table::create_batch(&test_table_name(), has_counters)
 }
 
 /// The table of [`redirect`].

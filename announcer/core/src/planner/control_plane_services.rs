@@ -8,7 +8,7 @@ use crate::model::problems::{NotAnnouncedReason, without_remedy};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use types::address::Vip;
-use types::annotations::{DSR, EGRESS, IGNORE_SERVICE_SECURITY};
+use types::annotations::{DSR, EGRESS};
 use types::host_ports;
 use types::kubernetes::Service;
 use types::node_status::problem::NodeProblem;
@@ -157,12 +157,6 @@ fn dangerous_feature(service: &Service, state: &State, config: &Config) -> Optio
         return Some(Obstacle::new(
             ", which cannot have direct server return",
             format!("set {DSR} to false"),
-        ));
-    }
-    if config.port_filter && !service.options.ignore_service_security {
-        return Some(Obstacle::new(
-            ", where the port filter would close the API server",
-            format!("set {IGNORE_SERVICE_SECURITY} to true"),
         ));
     }
     None

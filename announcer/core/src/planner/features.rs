@@ -44,7 +44,9 @@ use crate::port_mapping::removal::MappingRemovals;
 use crate::restart_check::planning::{RestartCheckEvent, RestartCheckState};
 use crate::status::ServiceReport;
 use crate::udp_flows::planning::UdpAddresses;
-use crate::{bgp, dhcp, dsr, egress, lost_nodes, pool_networks, port_mapping, udp_flows};
+use crate::{
+    bgp, dhcp, dsr, egress, lost_nodes, ping_replies, pool_networks, port_mapping, udp_flows,
+};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::address::{AddressRequest, AddressSource, InvalidVipError, MacAddress, Vip};
@@ -336,6 +338,7 @@ impl Features {
         }
         plan.port_mappings = Arc::clone(&services.features.port_mappings);
         plan.dsr = Arc::clone(&services.features.dsr);
+        plan.ping_addresses = Arc::clone(&services.features.ping_addresses);
         plan.egress = egress::planning::complete(&services.features.egress, state);
         plan.networks.has_egress = !plan.egress.addresses.is_empty();
         // Without carrier the silence of another node is the fault of this one.
@@ -441,6 +444,7 @@ pub(super) struct ServiceParts {
     egress: Arc<EgressPlan>,
     lost_nodes: Arc<AffectedServices>,
     udp_addresses: Arc<UdpAddresses>,
+    ping_addresses: Arc<BTreeSet<Vip>>,
 }
 
 impl ServiceParts {
@@ -469,6 +473,7 @@ impl ServiceParts {
             state,
             config,
         );
+        ping_replies::replace_addresses(&mut self.ping_addresses, vips, announced, state, config);
         let mappings = port_mapping::planning::plan_mappings(announced, state, config);
         port_mapping::planning::open_client_ports(rules, mappings.keys().map(|key| key.vip));
         port_mapping::planning::replace_mappings_of_vips(&mut self.port_mappings, vips, mappings);
@@ -486,7 +491,6 @@ impl ServiceParts {
         egress::planning::replace_services(
             &mut self.egress,
             &changed,
-            rules,
             &features.egress,
             state,
             config,

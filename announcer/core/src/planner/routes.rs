@@ -53,11 +53,11 @@ impl RoutedVips {
                 if announcement.routing_table && !eligible.should_drain(vip, state) {
                     self.in_table.insert(vip);
                 }
-                if attaches_vips(announcement, config) {
+                if announcement.attaches_vips(config) {
                     self.attached.insert(vip);
                 }
             }
-            if attaches_vips(announcement, config) && eligible.is_ecmp() && eligible.has_endpoints()
+            if announcement.attaches_vips(config) && eligible.is_ecmp() && eligible.has_endpoints()
             {
                 self.add_attached_elsewhere(eligible, config);
             }
@@ -94,15 +94,7 @@ impl RoutedVips {
 
 /// Returns whether such VIPs, or their routes, are put on the interface for Services.
 fn needs_interface(announcement: &Announcement, config: &Config) -> bool {
-    announcement.routing_table || attaches_vips(announcement, config)
-}
-
-/// Returns `true` if this program configures Service VIPs that are not announced by ARP.
-fn attaches_vips(announcement: &Announcement, config: &Config) -> bool {
-    if announcement.cloud {
-        return true;
-    }
-    announcement.is_routed() && config.bgp.as_ref().is_some_and(|bgp| bgp.attach_vips)
+    announcement.routing_table || announcement.attaches_vips(config)
 }
 
 /// Adds what the control-plane addresses need to `plan`. Returns those to advertise by BGP.

@@ -115,7 +115,7 @@ impl ServicePlan {
             .map(|eligible| &eligible.service.key);
         self.no_longer_owned
             .extend(unowned.filter(|key| state.cluster.written_host_epoch(key).is_some()).cloned());
-        let mut traffic_rules = traffic_rules(announced, state, config);
+        let mut traffic_rules = traffic_rules(&classified, state, config);
         self.features.replace(
             connected,
             &classified,

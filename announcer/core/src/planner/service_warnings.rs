@@ -16,6 +16,7 @@ use crate::planner::state::PlannerState;
 use crate::planner::subnet_warnings::{missing_subnet_warning, subnet_warnings};
 use crate::planner::unannounced::ProbeRule;
 use crate::planner::{disputed, ownerless};
+use crate::port_filter;
 use types::annotations::{LOADBALANCER_IPS, SERVICE_INTERFACE};
 use types::kubernetes::Service;
 use types::message_formats::NO_ADDRESS_PREFIX;
@@ -182,6 +183,7 @@ pub(super) fn ignored_request_warnings(eligible: &EligibleService<'_>) -> Vec<Se
         requested_lease(eligible.service).err().map(ServiceWarning::LeaseNameIgnored),
         eligible.placement.ignored.clone().map(ServiceWarning::AddressShared),
         ignored_interface_warning(eligible),
+        port_filter::planning::limit_warning(eligible.service),
     ];
     warnings
         .into_iter()

@@ -1,21 +1,34 @@
 //! Packet filter and conntrack rules that Services request.
 
 use crate::model::config::Config;
-use crate::model::eligible_service::EligibleService;
 use crate::model::state::State;
-use crate::model::traffic_rules::{OpenPorts, TrafficRules};
+use crate::model::traffic_rules::TrafficRules;
+use crate::planner::Plan;
+use crate::planner::groups::PlannedGroups;
+use crate::planner::service_eligibility::ClassifiedServices;
+use crate::port_filter;
+use crate::port_filter::planning::Services;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Returns the rules of the VIPs of Services that some node announces.
-pub(crate) fn traffic_rules(
-    announced: &[EligibleService<'_>],
+/// Returns the rules of the VIPs of the `classified` Services.
+pub(super) fn traffic_rules(
+    classified: &ClassifiedServices<'_>,
     state: &State,
     config: &Config,
 ) -> TrafficRules {
-    let mut traffic_rules = TrafficRules::default();
+    let ClassifiedServices { announced, without_endpoints, not_announced, .. } = classified;
+    let services = Services {
+        admitted: announced.iter().chain(without_endpoints).collect(),
+        others: not_announced.iter().map(|(service, _)| *service).collect(),
+    };
+    let mut traffic_rules = TrafficRules {
+        open_ports: port_filter::planning::open_ports(&services, state, config),
+        restricted_ports: port_filter::planning::restricted_ports(&services),
+        ..TrafficRules::default()
+    };
     for eligible in announced.iter().filter(|eligible| eligible.announcement().is_announced()) {
-        let options = &eligible.service.options;
-        if options.flush_conntrack {
+        if eligible.service.options.flush_conntrack {
             traffic_rules.flush_conntrack.extend(eligible.own_vips());
         }
         if config.keep_connections && eligible.announcement().is_routed() {
@@ -25,23 +38,25 @@ pub(crate) fn traffic_rules(
                 *traffic_rules.routed.entry(vip).or_default() |= is_here;
             }
         }
-        for vip in eligible.vips().filter(|_| config.port_filter) {
-            let ports = traffic_rules
-                .open_ports
-                .entry(vip)
-                .or_insert_with(|| OpenPorts::Only(Arc::default()));
-            match ports {
-                _ if options.ignore_service_security
-                    && eligible.own_vips().any(|own| own == vip) =>
-                {
-                    *ports = OpenPorts::All
-                }
-                OpenPorts::All => {}
-                OpenPorts::Only(only) => {
-                    Arc::make_mut(only).extend(eligible.service.ports.iter().copied())
-                }
-            }
-        }
     }
     traffic_rules
+}
+
+/// Brings the uplinks in `rules` up to date, for a node with these VIP `groups` and the BGP peers of `plan`.
+pub(super) fn set_uplinks(
+    rules: &mut Arc<TrafficRules>,
+    groups: &PlannedGroups,
+    plan: &Plan,
+    state: &State,
+    config: &Config,
+) {
+    let mut uplinks = BTreeSet::new();
+    if !rules.restricted_ports.is_empty() {
+        let with_vips = groups.by_interface.keys().chain(&config.services_interface);
+        let peers = Vec::from_iter(plan.peers.iter().map(|peer| peer.name.clone()));
+        uplinks = port_filter::planning::uplinks(with_vips, &peers, state, config);
+    }
+    if rules.uplinks != uplinks {
+        Arc::make_mut(rules).uplinks = uplinks;
+    }
 }

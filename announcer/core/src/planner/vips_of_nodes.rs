@@ -50,13 +50,9 @@ pub(super) fn is_only_a_vip(
 fn vips_of_this_node(state: &State, config: &Config) -> Vec<Vip> {
     let Some(node) = state.cluster.node(&config.node) else { return Vec::new() };
     let mut vips = Vec::new();
-    // Only the first of each family is used; a kubelet may list all that the host has.
-    for is_ipv4 in [true, false] {
-        if let Some(ip) = node.addresses.iter().find(|ip| ip.is_ipv4() == is_ipv4)
-            && state.is_vip(*ip)
-            && !state.network.has_own_address(*ip)
-        {
-            vips.extend(Vip::new(*ip));
+    for ip in node.primary_addresses() {
+        if state.is_vip(ip) && !state.network.has_own_address(ip) {
+            vips.extend(Vip::new(ip));
         }
     }
     vips

@@ -9,8 +9,8 @@ define_settings! {
         ENABLE_SERVICE_SECURITY: bool {
             flag: "onlyAllowTrafficServicePorts", variable: "enable_service_security",
             keys: &["enableServiceSecurity"],
-            kind: Bool, default: "false", parser: parse_go_bool,
-            help: "Turn on the port filter: drop all packets to a VIP, except those to the ports of its Services, those to UDP port 68 (DHCP), and ICMP.",
+            kind: Bool, default: "true", parser: parse_go_bool,
+            help: "The port filter: at the address of a Service, new connections pass only to the ports of its Services. With false, SSH and all other ports of the node answer there, too. Source ranges hold either way.",
         }
     ];
 }

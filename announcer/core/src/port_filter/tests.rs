@@ -1,84 +1,102 @@
+use super::changes::{renewals, steps};
 use super::*;
-use crate::wire::netlink::recording::{parse_recording, split_messages};
-use crate::wire::nftables::TableKind;
-use std::net::Ipv6Addr;
+use crate::model::traffic_rules::RestrictedPorts;
+use crate::wire::nftables::{Batch, TableKind, TableName};
+use ipnet::IpNet;
+use std::time::Duration;
+use types::limits::{MAX_ENFORCED_SOURCE_RANGES, MAX_PORTS};
+
+const LIFETIME: Duration = Duration::from_secs(90);
 
 fn name() -> TableName {
-    TableName::new(TableKind::PortFilter, "svc", "eth0").unwrap()
+    TableName::new(TableKind::PortFilterA, "svc", table::TABLE_SUFFIX).unwrap()
 }
 
-fn batches(guarded: &AllowedPorts) -> Vec<Batch> {
-    install_batches(&name(), guarded, None).collect()
+fn vip(number: u16) -> Vip {
+    format!("fd00::1:{number:x}").parse().unwrap()
 }
 
-fn ports(all: &[(Protocol, u16)]) -> Arc<BTreeSet<ServicePort>> {
-    Arc::new(
-        all.iter()
-            .map(|(protocol, port)| ServicePort { protocol: *protocol, port: *port })
-            .collect(),
-    )
+fn tcp(ports: impl IntoIterator<Item = u16>) -> Arc<BTreeSet<ServicePort>> {
+    Arc::new(ports.into_iter().map(ServicePort::tcp).collect())
 }
 
-/// Returns `addresses` IPv6 addresses, each with `of_each` ports.
-fn addresses_with_ports(addresses: u16, of_each: u16) -> AllowedPorts {
-    let address = |number| IpAddr::from(Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, number));
-    let open: Vec<_> = (0..of_each).map(|port| (Protocol::Tcp, port)).collect();
-    (0..addresses).map(|number| (address(number), ports(&open))).collect()
+fn restricted(ports: u16, ranges: usize) -> Vec<RestrictedPorts> {
+    let range = |number| format!("2001:db8:{number:x}::/64").parse::<IpNet>().unwrap();
+    let ports = (1..=ports).map(ServicePort::tcp).collect();
+    vec![RestrictedPorts { ports, clients: (0..ranges).map(range).collect() }]
 }
 
-#[test]
-#[cfg(target_endian = "little")]
-fn install_batch_equals_nft_recording() {
-    let guarded = AllowedPorts::from([
-        ("192.0.2.7".parse().unwrap(), ports(&[(Protocol::Tcp, 80)])),
-        ("fd00::7".parse().unwrap(), ports(&[(Protocol::Udp, 53)])),
-    ]);
-    let all = batches(&guarded);
-    let [batch] = all.as_slice() else { panic!("one transaction: {all:?}") };
-    assert_eq!(
-        split_messages(&batch.encode(0)),
-        split_messages(&parse_recording(include_str!(concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/testdata/nft_port_filter_install.hex"
-        ))))
-    );
-}
-
-#[test]
-fn table_without_addresses_is_installed_empty() {
-    let all = batches(&AllowedPorts::new());
-    // 3 for the table, 4 sets, a chain, 10 rules.
-    assert_eq!(all.iter().map(|batch| batch.last_sequence(0)).collect::<Vec<_>>(), [18]);
-}
-
-#[test]
-fn dhcp_port_of_a_service_is_added_once() {
-    let own = ports(&[(Protocol::Udp, 68)]);
-    let ip = "192.0.2.7".parse().unwrap();
-    let with = batches(&AllowedPorts::from([(ip, own)]));
-    assert_eq!(with, batches(&AllowedPorts::from([(ip, Arc::default())])));
-}
-
-#[test]
-fn two_thousand_addresses_fit_one_batch() {
-    let mut guarded = addresses_with_ports(1_000, 2);
-    let four =
-        |number: u16| IpAddr::from([10, 0, number.to_be_bytes()[0], number.to_be_bytes()[1]]);
-    guarded.extend((0..1_000).map(|number| (four(number), ports(&[(Protocol::Tcp, 80)]))));
-    assert_eq!(batches(&guarded).len(), 1);
-}
-
-#[test]
-fn batches_fit_socket_buffer_and_share_no_address() {
-    let mut guarded = addresses_with_ports(1_000, 20);
-    guarded.extend(addresses_with_ports(1, 7_998));
-    let all = batches(&guarded);
-    let parts = split_chunks(&guarded);
-    assert_eq!(all.len(), parts.len());
-    assert_eq!(parts.iter().map(Vec::len).sum::<usize>(), 1_000);
-    assert!(all.len() > 3, "{}", all.len());
-    for batch in all {
-        let octets = batch.encode(1);
-        assert!(octets.len() < 400 << 10, "{}", octets.len());
+/// Returns `count` addresses, each with two open ports and source ranges.
+fn rules(count: u16) -> FilterRules {
+    FilterRules {
+        open_ports: (0..count).map(|number| (vip(number), tcp([1, 2]))).collect(),
+        restricted_ports: (0..count).map(|number| (vip(number), restricted(2, 1))).collect(),
+        uplinks: ["eth0".parse().unwrap()].into(),
     }
+}
+
+fn transactions(before: &FilterRules, after: &FilterRules) -> Vec<Batch> {
+    Batch::packed(steps(&name(), before, after, LIFETIME)).collect()
+}
+
+#[test]
+fn unchanged_rules_need_no_transaction() {
+    assert_eq!(transactions(&rules(3), &rules(3)), []);
+}
+
+#[test]
+fn edit_of_one_service_costs_the_same_beside_500_others() {
+    let edit = |count| {
+        let mut after = rules(count);
+        after.open_ports.insert(vip(0), tcp([1, 3]));
+        after.restricted_ports.insert(vip(0), restricted(1, 2));
+        transactions(&rules(count), &after)
+    };
+    assert_eq!(edit(1).len(), 1);
+    assert_eq!(edit(501), edit(1));
+}
+
+#[test]
+fn takeover_of_500_addresses_is_one_transaction() {
+    let after = FilterRules { open_ports: rules(500).open_ports, ..FilterRules::default() };
+    let name = name();
+    let none = FilterRules::default();
+    let all =
+        [table::create_batch(&name, true)].into_iter().chain(steps(&name, &none, &after, LIFETIME));
+    assert_eq!(Batch::packed(all).count(), 1);
+}
+
+#[test]
+fn transactions_fit_the_socket_buffer_at_all_limits() {
+    let mut large = rules(5_000);
+    let ports = u16::try_from(MAX_PORTS).unwrap();
+    large.open_ports.insert(vip(0), tcp(1..=u16::MAX));
+    large.restricted_ports.insert(vip(0), restricted(ports, MAX_ENFORCED_SOURCE_RANGES));
+    let none = FilterRules::default();
+    let mut all = [transactions(&none, &large), transactions(&large, &none)].concat();
+    all.extend(Batch::packed(renewals(&name(), &large, LIFETIME)));
+    for batch in all {
+        assert!(batch.encode(1).len() < 400 << 10, "{}", batch.encode(1).len());
+    }
+}
+
+#[test]
+fn only_addresses_of_this_node_are_guarded_and_all_are_restricted() {
+    let open = |number| (vip(number), OpenPorts::Only(tcp([80])));
+    let plan = TrafficRules {
+        open_ports: [open(0), open(1), (vip(2), OpenPorts::All)].into(),
+        restricted_ports: [(vip(1), restricted(1, 1))].into(),
+        ..TrafficRules::default()
+    };
+    let rules = FilterRules::new([0, 2, 3].map(vip), &plan, &FilterRules::default());
+    assert_eq!(rules.open_ports, [(vip(0), tcp([80]))].into());
+    assert_eq!(rules.restricted_ports, plan.restricted_ports);
+}
+
+#[test]
+fn address_of_a_deleted_service_keeps_its_ports_until_it_is_removed() {
+    let (before, plan) = (rules(2), TrafficRules::default());
+    let rules = FilterRules::new([vip(0)], &plan, &before);
+    assert_eq!(rules.open_ports, [(vip(0), tcp([1, 2]))].into());
+    assert!(FilterRules::new([], &plan, &rules).is_empty());
 }

@@ -9,8 +9,8 @@ use types::address::Vip;
 use types::kubernetes::Service;
 use types::node_status::features::PortMappingStatus;
 
-/// Source ports of requests from a VIP. They are fixed because the port filter is stateless and has to let the answers
-/// in, and lie above the ephemeral ports of Linux and the node ports of Kubernetes.
+/// Source ports of requests from a VIP. They are fixed because the port filter has to let in the answers to a multicast search, which
+/// conntrack does not recognise. They lie above the ephemeral ports of Linux and the node ports of Kubernetes.
 pub const CLIENT_PORTS: Range<u16> = 61_350..61_358;
 
 /// Port mappings of all Services. Includes those of other nodes, which tells a mapping that moves from one that ends.

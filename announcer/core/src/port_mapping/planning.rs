@@ -99,11 +99,11 @@ pub(crate) fn client_ports() -> impl Iterator<Item = ServicePort> {
     protocols.flat_map(|protocol| CLIENT_PORTS.map(move |port| ServicePort { protocol, port }))
 }
 
-/// Lets the answers of the router pass the port filter.
+/// Lets the answers of the router pass the port filter. Those by TCP pass anyway.
 pub(crate) fn open_client_ports(rules: &mut TrafficRules, vips: impl IntoIterator<Item = Vip>) {
     for vip in vips {
         if let Some(OpenPorts::Only(open)) = rules.open_ports.get_mut(&vip) {
-            Arc::make_mut(open).extend(client_ports());
+            Arc::make_mut(open).extend(client_ports().filter(|it| it.protocol == Protocol::Udp));
         }
     }
 }

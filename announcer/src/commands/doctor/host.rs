@@ -114,16 +114,15 @@ pub(super) async fn missing_features(
     daemon_config: &DaemonConfig,
     plan: &Plan,
 ) -> Option<Vec<KernelFeature>> {
-    use KernelFeature::{
-        Counters, Duplication, MacTranslation, PortFilter, Redirects, SetDeletion,
-    };
+    use KernelFeature::{Counters, Duplication, MacTranslation, Redirects, SetDeletion};
     let config = &daemon_config.planner;
     let uses_arp = config.arp || plan.vip_groups.values().any(|groups| has_layer2_group(groups));
     let has_fence = uses_arp && daemon_config.hello.interval.is_some();
     let has_balancer = !daemon_config.load_balancers.is_empty();
+    let will_filter = config.services && config.port_filter && config.arp;
+    let has_filter = will_filter || plan.traffic_rules.needs_port_filter();
     let used = [
         (plan.dhcp.leases.values().any(|lease| !lease.spec.uses_node_mac), &[MacTranslation][..]),
-        (config.port_filter, &[PortFilter]),
         (daemon_config.keeps_connections(), &[Duplication]),
         (config.dsr || !plan.dsr.is_empty(), &[KernelFeature::Steering]),
         (has_balancer, &[Redirects, KernelFeature::RouteTypes, Counters]),
@@ -137,6 +136,9 @@ pub(super) async fn missing_features(
         let restart = (has_fence && kernel_features::has_fence()).then_some(SetDeletion);
         for feature in used.into_iter().chain(restart) {
             kernel_features::has(feature);
+        }
+        if has_filter {
+            kernel_features::has_port_filter();
         }
         kernel_features::missing()
     });

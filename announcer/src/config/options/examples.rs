@@ -17,7 +17,7 @@ const PREREQUISITES: [(&str, &str); 10] = [
 ];
 
 /// Values by option name; of switches only those that are on by default.
-const EXAMPLE_VALUES: [(&str, &str); 84] = [
+const EXAMPLE_VALUES: [(&str, &str); 85] = [
     ("address", "192.0.2.40"),
     ("dnsMode", "dual"),
     ("port", "7443"),
@@ -52,6 +52,7 @@ const EXAMPLE_VALUES: [(&str, &str); 84] = [
     ("dhcpNodeMac", "true"),
     ("poolsNamespace", "pools"),
     ("poolsConfigMap", "addresses"),
+    ("onlyAllowTrafficServicePorts", "false"),
     ("keepConnections", "false"),
     ("servicesDSR", "true"),
     ("avoidLostNodes", "false"),

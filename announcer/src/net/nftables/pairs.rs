@@ -1,4 +1,4 @@
-//! Tables that are replaced while packets pass them: those of forwarding, direct server return, egress and lost nodes.
+//! Tables that are replaced while packets pass them: those of forwarding, direct server return, egress, the port filter and others.
 //!
 //! Each has two names, A and B. The new table is filled under the spare name while the old one still works, and then the old one is
 //! removed. If one transaction did both, a packet could pass the new chain before it has rules, and the old one after it has lost them.

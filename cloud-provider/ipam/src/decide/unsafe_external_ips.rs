@@ -7,6 +7,7 @@ use crate::state::known_service::KnownService;
 use crate::state::{IpamState, Isolation};
 use types::address::Vip;
 use types::annotations::LOADBALANCER_IPS;
+use types::ready::Ready;
 
 /// Returns the warning for a Service whose field takes the clients of others, or opens its source ranges.
 pub(crate) fn unsafe_external_ips(ipam: &IpamState, known: &KnownService) -> Option<String> {
@@ -18,8 +19,12 @@ pub(crate) fn unsafe_external_ips(ipam: &IpamState, known: &KnownService) -> Opt
     {
         warnings.push(format!("spec.externalIPs has {vip}, which belongs to {owner}, and kube-proxy may send its clients to this Service: remove it from that field"));
     }
-    if let Some(vip) = listed.first()
-        && service.options.has_source_ranges
+    // At the addresses that kube-vip announces for the Service, its port filter enforces the ranges.
+    let is_announced =
+        |vip: &Vip| known.owned.contains(vip) && service.ready() != Some(&Ready::Allocated);
+    if let Some(ranges) = &service.options.source_ranges
+        && let Some(vip) =
+            listed.iter().find(|vip| ranges.restricts(vip.family()) && !is_announced(vip))
     {
         warnings.push(format!("kube-proxy does not apply loadBalancerSourceRanges to spec.externalIPs, so every client reaches {vip}: remove that field, and use the annotation {LOADBALANCER_IPS}"));
     }

@@ -8,6 +8,7 @@ use crate::state::plan::Plan;
 use crate::tests::cluster::port;
 use types::kubernetes::{Ingress, Service, ServiceKey, ServiceType};
 use types::reason::Reason;
+use types::source_ranges::SourceRanges;
 
 const POOLS: [(&str, &str); 3] = [
     ("range-global", "10.0.0.1-10.0.0.9,fd00::1-fd00::9"),
@@ -181,11 +182,14 @@ fn address_of_a_node_is_reported_only_on_a_port_that_the_node_needs() {
 }
 
 #[test]
-fn source_ranges_beside_the_field_are_reported() {
+fn source_ranges_beside_the_field_are_reported_where_no_port_filter_enforces_them() {
     let mut fixture = IpamFixture::with_pools(&POOLS);
     let key = fixture.store(gateway("10.0.0.7"));
     assert_eq!(fixture.settle(), Plan::default());
-    fixture.edit(&key, |service| service.options.has_source_ranges = true);
+    let ranges = SourceRanges::parse(&["198.51.100.0/24".to_owned()], None);
+    fixture.edit(&key, |service| service.options.source_ranges = ranges.clone().map(Box::new));
+    assert_eq!(fixture.settle(), Plan::default(), "kube-vip announces that address for it");
+    fixture.edit(&key, |service| set_external_ips(service, "203.0.113.7"));
     assert!(fixture.settle().unsafe_external_ips[&key].contains("loadBalancerSourceRanges"));
 }
 

@@ -151,7 +151,7 @@ fn announcer_annotations_are_kept() {
         external_ips: Box::default(),
         applied: Default::default(),
         by_provider: Default::default(),
-        has_source_ranges: false,
+        source_ranges: None,
         allocation_record: None,
         dsr: DsrOptions { request: DsrRequest::On, ..DsrOptions::default() },
         lost_nodes: None,

@@ -262,3 +262,15 @@ impl fmt::Display for Protocol {
         })
     }
 }
+
+/// What the port filter has dropped at one address, since its table was installed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DroppedPackets {
+    /// The address.
+    pub address: IpAddr,
+    /// Packets to ports that no Service has there.
+    pub to_closed_ports: u64,
+    /// Packets of clients that the source ranges of a Service leave out.
+    pub outside_source_ranges: u64,
+}

@@ -80,6 +80,8 @@ pub enum ProblemKind {
     Egress,
     /// The connections of an ingress controller are not redirected.
     LostBackends,
+    /// The kernel does not have the rules of the port filter.
+    PortFilter,
     /// No node announces a Service.
     NotAnnounced,
     /// A kind of a later version.
@@ -90,7 +92,7 @@ pub enum ProblemKind {
 impl ProblemKind {
     const fn general_remedy(self) -> &'static str {
         match self {
-            Self::FailedCheck => "see the log of kube-vip",
+            Self::FailedCheck | Self::PortFilter => "see the log of kube-vip",
             Self::PacketLoss => "compare \"kube-vip status\" of all nodes to find the link",
             Self::BgpPeer => "see the finding \"bgp\", or \"kube-vip bgp\"",
             Self::CloudAssignment => {

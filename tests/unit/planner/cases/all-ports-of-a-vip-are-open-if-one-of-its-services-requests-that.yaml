@@ -1,7 +1,6 @@
 why: >-
   `kube-vip.io/ignore-service-security` opens all ports of the addresses of a Service, also for
   Services that share them without the annotation. Other addresses are filtered as usual.
-config: {enable_service_security: true}
 steps:
   - given:
       - kind: Service

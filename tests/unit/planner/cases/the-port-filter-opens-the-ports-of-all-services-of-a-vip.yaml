@@ -1,7 +1,6 @@
 why: >-
-  With `enable_service_security`, every VIP that some node announces is open at the ports of its
+  By default, every VIP that some node announces is open at the ports of its
   Services, by protocol; here, two Services share one. An edited port (step 2) replaces the old one.
-config: {enable_service_security: true}
 steps:
   - given:
       - kind: Service

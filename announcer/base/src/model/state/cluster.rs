@@ -2,6 +2,7 @@
 
 use crate::model::affected::Affected;
 use crate::model::config::Config;
+use crate::model::external_ports::{ExternalPortIndex, ExternalPorts};
 use crate::model::heard_members::HeardNodes;
 use crate::model::hello::Epoch;
 use crate::model::interface::InterfaceName;
@@ -35,6 +36,8 @@ pub enum ClusterEvent {
     FormerLoadBalancerUpdated(Service),
     /// A Service was deleted, or has another type and nothing of this program.
     ServiceDeleted(ServiceKey),
+    /// The `spec.externalIPs` of a Service of any type; none if it was deleted.
+    ExternalPortsChanged(ServiceKey, ExternalPorts),
     /// This process wrote itself to a Service as the announcing node, in this epoch of its ownership.
     VipHostWritten(ServiceKey, Epoch),
     /// The initial list of Services is complete.
@@ -150,6 +153,8 @@ pub struct Cluster {
     pub undone_services: BTreeSet<ServiceKey>,
     /// The addresses that no Service gets.
     pub addresses: ClusterAddresses,
+    /// The ports that Services have through `spec.externalIPs`.
+    pub external_ports: ExternalPortIndex,
     /// What the Services of each namespace may ask for.
     pub tenant_rules: TenantRules,
     /// Named pools and BGP peers of the ConfigMap.
@@ -202,6 +207,7 @@ impl Default for Cluster {
             suspect_nodes: BTreeSet::new(),
             undone_services: BTreeSet::new(),
             addresses: ClusterAddresses::default(),
+            external_ports: ExternalPortIndex::default(),
             tenant_rules: TenantRules::Off,
             pools: KnownPools::default(),
             follows_status: false,
@@ -249,6 +255,7 @@ impl Cluster {
                 affected.and(Affected::NODE)
             }
             ClusterEvent::ServiceDeleted(key) => self.remove_service(&key),
+            ClusterEvent::ExternalPortsChanged(key, new) => self.external_ports.update(key, new),
             ClusterEvent::VipHostWritten(key, epoch) => {
                 if self.services.contains_key(&key) {
                     self.written_hosts.insert(key.clone(), epoch);
@@ -307,6 +314,7 @@ impl Cluster {
                             health: NodeHealth::HEALTHY,
                             service_labels: BTreeMap::new(),
                             exclusion: None,
+                            tunnel_addresses: Vec::new(),
                             labels: Labels::default(),
                             addresses,
                         },
@@ -369,11 +377,9 @@ impl Cluster {
             .pools
             .node_selectors()
             .all(|selector| selector.matches(&known.labels) == selector.matches(&node.labels));
-        if is_selected_alike && known.addresses == node.addresses {
-            Affected::NODE
-        } else {
-            Affected::Everything
-        }
+        let has_same_addresses =
+            known.addresses == node.addresses && known.tunnel_addresses == node.tunnel_addresses;
+        if is_selected_alike && has_same_addresses { Affected::NODE } else { Affected::Everything }
     }
 
     fn update_subnets(&mut self, subnets: KnownSubnets) -> Affected {

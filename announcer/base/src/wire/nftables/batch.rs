@@ -16,6 +16,10 @@ use types::address::{Family, MacAddress};
 /// Maximum number of elements in one message: each has up to 40 bytes, and the list must fit into one attribute (64
 /// KiB).
 const MAX_ELEMENTS_PER_MESSAGE: usize = 1_000;
+/// Limit of [`Batch::packed`]. A transaction must fit into the socket buffer, for which the kernel allows twice 208 KiB.
+const MAX_PACKED_LEN: usize = 200 << 10;
+/// Length of the headers of a request.
+const REQUEST_HEADER_LEN: usize = 20;
 
 /// Hook of a chain (`enum nf_dev_hooks`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +61,27 @@ impl Batch {
     pub fn and(mut self, other: Self) -> Self {
         self.requests.extend(other.requests);
         self
+    }
+
+    /// Joins small `steps` to as few transactions as fit into the socket buffer, in their order. Each commit has a fixed cost.
+    pub fn packed(steps: impl IntoIterator<Item = Self>) -> impl Iterator<Item = Self> {
+        let mut steps = steps.into_iter().filter(|step| !step.is_empty()).peekable();
+        std::iter::from_fn(move || {
+            let mut batch = steps.next()?;
+            let mut length = batch.encoded_len();
+            while let Some(step) =
+                steps.next_if(|step| length + step.encoded_len() <= MAX_PACKED_LEN)
+            {
+                length += step.encoded_len();
+                batch = batch.and(step);
+            }
+            Some(batch)
+        })
+    }
+
+    fn encoded_len(&self) -> usize {
+        let lengths = self.requests.iter().map(|request| request.attributes.as_bytes().len());
+        lengths.map(|length| REQUEST_HEADER_LEN + length).sum()
     }
 
     /// Adds the table; no effect if it exists.

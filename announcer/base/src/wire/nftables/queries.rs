@@ -43,6 +43,8 @@ pub enum ResponseBody {
     Elements {
         /// Their keys.
         keys: Vec<Vec<u8>>,
+        /// The packets that each has counted, in the same order; empty if they have no counters.
+        packets: Vec<u64>,
         /// Time until the last of them expires; zero if none does.
         expire_in: Duration,
     },
@@ -191,10 +193,14 @@ fn parse_body(message: &RawMessage<'_>) -> Result<ResponseBody, DecodeNftError> 
                 let elements = AttributeIter::new(list.unwrap_or_default()).flatten();
                 elements.filter_map(move |(_, element)| nested_attribute(element, path))
             };
-            let millis = of_each(&[NFTA_SET_ELEM_EXPIRATION])
-                .filter_map(|bytes| Some(u64::from_be_bytes(bytes.try_into().ok()?)));
+            let numbers = |path| {
+                of_each(path).filter_map(|bytes| Some(u64::from_be_bytes(bytes.try_into().ok()?)))
+            };
+            let millis = numbers(&[NFTA_SET_ELEM_EXPIRATION]);
             ResponseBody::Elements {
                 keys: of_each(&[NFTA_SET_ELEM_KEY, NFTA_DATA_VALUE]).map(<[u8]>::to_vec).collect(),
+                packets: numbers(&[NFTA_SET_ELEM_EXPR, NFTA_EXPR_DATA, NFTA_COUNTER_PACKETS])
+                    .collect(),
                 expire_in: Duration::from_millis(millis.max().unwrap_or_default()),
             }
         }

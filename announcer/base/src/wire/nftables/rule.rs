@@ -54,6 +54,7 @@ pub const CT_ORIGINAL_PROTO_DST: Field =
     field(Source::Ct(NFT_CT_PROTO_DST, Some(IP_CT_DIR_ORIGINAL)));
 pub const CT_REPLY_PROTO_SRC: Field = field(Source::Ct(NFT_CT_PROTO_SRC, Some(IP_CT_DIR_REPLY)));
 pub const META_L4PROTO: Field = field(Source::Meta(NFT_META_L4PROTO));
+pub const IIFNAME: Field = field(Source::Meta(NFT_META_IIFNAME));
 pub const CT_DIRECTION: Field = field(Source::Ct(NFT_CT_DIRECTION, None));
 // These are numbers in host order.
 pub const CT_MARK: Field = field(Source::Ct(NFT_CT_MARK, None));
@@ -247,15 +248,17 @@ impl Rule {
 
     /// `iifname <name>`
     pub fn iifname(self, name: &str) -> Self {
-        const IFNAMSIZ: usize = 16;
-        let mut padded = name.as_bytes().to_vec();
-        padded.resize(IFNAMSIZ, 0);
-        self.eq(field(Source::Meta(NFT_META_IIFNAME)), padded)
+        self.eq(IIFNAME, Element::from_interface_name(name).0)
     }
 
     /// `meta protocol <protocol>`
     pub fn protocol(self, protocol: EtherType) -> Self {
         self.eq(field(Source::Meta(NFT_META_PROTOCOL)), protocol.0.to_be_bytes())
+    }
+
+    /// `meta nfproto <family>`
+    pub fn nfproto(self, family: Family) -> Self {
+        self.eq(field(Source::Meta(NFT_META_NFPROTO)), [TableFamily::from(family) as u8])
     }
 
     /// `meta l4proto <protocol>`
@@ -344,12 +347,19 @@ impl Rule {
 
     /// `update @<set> { <key> }`: adds the element, or restarts its lifetime.
     pub fn update_set(self, set: &Set, key: Field) -> Self {
-        self.load(key).dynset(NFT_DYNSET_OP_UPDATE, set)
+        self.load(key).expression("dynset", dynset(NFT_DYNSET_OP_UPDATE, set))
+    }
+
+    /// `update @<set> { <key> counter }`: the same, and counts the packet for that element.
+    pub fn count_in_set(self, set: &Set, key: Field) -> Self {
+        let counter = expression("counter", Attributes::new());
+        let update = dynset(NFT_DYNSET_OP_UPDATE, set).nested(NFTA_DYNSET_EXPR, counter);
+        self.load(key).expression("dynset", update)
     }
 
     /// `delete @<set> { <key> }`
     pub fn delete_from_set(self, set: &Set, key: Field) -> Self {
-        self.load(key).dynset(NFT_DYNSET_OP_DELETE, set)
+        self.load(key).expression("dynset", dynset(NFT_DYNSET_OP_DELETE, set))
     }
 
     /// `counter name <name>`
@@ -383,12 +393,15 @@ impl Rule {
         rule.expression("lookup", lookup(map).be32(NFTA_LOOKUP_DREG, NFT_REG_VERDICT))
     }
 
+    /// `dnat to <address>`
+    pub fn dnat_to_address(self, ip: IpAddr) -> Self {
+        self.immediate(NFT_REG_1, &Element::from_address(ip).0)
+            .expression("nat", nat(NFT_NAT_DNAT, Family::of(ip)))
+    }
+
     /// `dnat to <address>:<port>`
     pub fn dnat_to(self, to: SocketAddr) -> Self {
-        let nat = Attributes::new()
-            .be32(NFTA_NAT_TYPE, NFT_NAT_DNAT)
-            .be32(NFTA_NAT_FAMILY, TableFamily::from(Family::of(to.ip())) as u32)
-            .be32(NFTA_NAT_REG_ADDR_MIN, NFT_REG_1)
+        let nat = nat(NFT_NAT_DNAT, Family::of(to.ip()))
             .be32(NFTA_NAT_REG_PROTO_MIN, NFT_REG_2)
             .be32(NFTA_NAT_FLAGS, NF_NAT_RANGE_PROTO_SPECIFIED);
         self.immediate(NFT_REG_1, &Element::from_address(to.ip()).0)
@@ -398,10 +411,7 @@ impl Rule {
 
     /// `snat to <address>`, or `snat to <address>:<first>-<last>`
     pub fn snat_to(self, ip: IpAddr, ports: Option<&RangeInclusive<u16>>) -> Self {
-        let nat = Attributes::new()
-            .be32(NFTA_NAT_TYPE, NFT_NAT_SNAT)
-            .be32(NFTA_NAT_FAMILY, TableFamily::from(Family::of(ip)) as u32)
-            .be32(NFTA_NAT_REG_ADDR_MIN, NFT_REG_1);
+        let nat = nat(NFT_NAT_SNAT, Family::of(ip));
         let rule = self.immediate(NFT_REG_1, &Element::from_address(ip).0);
         let Some(ports) = ports else { return rule.expression("nat", nat) };
         let nat = nat
@@ -546,14 +556,6 @@ impl Rule {
         self.expression("cmp", data.nested(NFTA_CMP_DATA, data_value(value)))
     }
 
-    fn dynset(self, operation: u32, set: &Set) -> Self {
-        let data = Attributes::new()
-            .be32(NFTA_DYNSET_SREG_KEY, NFT_REG_1)
-            .be32(NFTA_DYNSET_OP, operation)
-            .string(NFTA_DYNSET_SET_NAME, set.name);
-        self.expression("dynset", data.be32(NFTA_DYNSET_SET_ID, set.id))
-    }
-
     fn immediate(self, register: u32, value: &[u8]) -> Self {
         let data = Attributes::new().be32(NFTA_IMMEDIATE_DREG, register);
         self.expression("immediate", data.nested(NFTA_IMMEDIATE_DATA, data_value(value)))
@@ -566,10 +568,28 @@ impl Rule {
     }
 
     fn expression(self, name: &str, data: Attributes) -> Self {
-        let expression =
-            Attributes::new().string(NFTA_EXPR_NAME, name).nested(NFTA_EXPR_DATA, data);
-        Self(self.0.nested(NFTA_LIST_ELEM, expression))
+        Self(self.0.nested(NFTA_LIST_ELEM, expression(name, data)))
     }
+}
+
+fn expression(name: &str, data: Attributes) -> Attributes {
+    Attributes::new().string(NFTA_EXPR_NAME, name).nested(NFTA_EXPR_DATA, data)
+}
+
+fn dynset(operation: u32, set: &Set) -> Attributes {
+    Attributes::new()
+        .be32(NFTA_DYNSET_SREG_KEY, NFT_REG_1)
+        .be32(NFTA_DYNSET_OP, operation)
+        .string(NFTA_DYNSET_SET_NAME, set.name)
+        .be32(NFTA_DYNSET_SET_ID, set.id)
+}
+
+/// Returns a translation of the type `kind` to the address of `family` in `NFT_REG_1`.
+fn nat(kind: u32, family: Family) -> Attributes {
+    Attributes::new()
+        .be32(NFTA_NAT_TYPE, kind)
+        .be32(NFTA_NAT_FAMILY, TableFamily::from(family) as u32)
+        .be32(NFTA_NAT_REG_ADDR_MIN, NFT_REG_1)
 }
 
 pub(super) fn goto_verdict(chain: &str) -> Attributes {

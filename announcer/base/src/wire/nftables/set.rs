@@ -17,6 +17,9 @@ const TYPE_ETHERADDR: u32 = 9;
 const TYPE_INET_PROTOCOL: u32 = 12;
 const TYPE_INET_SERVICE: u32 = 13;
 const TYPE_IFINDEX: u32 = 20;
+const TYPE_IFNAME: u32 = 41;
+/// Length of the name of an interface, with its padding.
+const IFNAMSIZ: u32 = 16;
 
 // User data of a set, which only `nft list` evaluates (udata.h of libnftnl, expression.h of `nft`).
 const UDATA_SET_KEY_TYPEOF: u8 = 3;
@@ -50,6 +53,11 @@ pub struct Set<'a> {
 }
 
 impl<'a> Set<'a> {
+    /// A set whose elements do not expire.
+    pub const fn permanent(name: &'a str, id: u32, key: KeyType) -> Self {
+        Self { name, id, key, lifetime: ElementLifetime::Permanent }
+    }
+
     /// A set whose elements each have a lifetime of their own.
     pub const fn expiring(name: &'a str, id: u32, key: KeyType) -> Self {
         Self { name, id, key, lifetime: ElementLifetime::TimeoutPerElement }
@@ -75,6 +83,8 @@ pub enum ElementLifetime {
 pub enum KeyType {
     /// Interface indexes, in host order.
     InterfaceIndex,
+    /// Interface names. Unlike with indexes, `nft` loads a saved ruleset also while an interface is missing.
+    InterfaceName,
     /// Results of a hash, in host order.
     Bucket,
     /// Hardware addresses.
@@ -127,6 +137,7 @@ impl KeyType {
         let two_ports = TYPE_INET_SERVICE << 12 | TYPE_INET_SERVICE;
         match self {
             Self::InterfaceIndex => (TYPE_IFINDEX, 4),
+            Self::InterfaceName => (TYPE_IFNAME, IFNAMSIZ),
             Self::Bucket => (TYPE_INTEGER, 4),
             Self::Mac => (TYPE_ETHERADDR, 6),
             Self::Ipv4 => (TYPE_IPADDR, 4),
@@ -142,7 +153,7 @@ impl KeyType {
     /// User data of a set: the byte order of its keys, and the expression for keys that no plain type describes.
     pub(super) fn userdata(self) -> Vec<u8> {
         let (byte_order, key) = match self {
-            Self::InterfaceIndex => (BYTEORDER_HOST_ENDIAN, Vec::new()),
+            Self::InterfaceIndex | Self::InterfaceName => (BYTEORDER_HOST_ENDIAN, Vec::new()),
             Self::Bucket => (
                 BYTEORDER_HOST_ENDIAN,
                 typeof_userdata(UDATA_SET_KEY_TYPEOF, EXPR_NUMGEN, TYPEOF_NUMGEN),
@@ -205,6 +216,13 @@ impl Element {
             IpAddr::V4(ip) => ip.octets().to_vec(),
             IpAddr::V6(ip) => ip.octets().to_vec(),
         })
+    }
+
+    /// Returns the key that is the `name` of an interface.
+    pub fn from_interface_name(name: &str) -> Self {
+        let mut padded = name.as_bytes().to_vec();
+        padded.resize(IFNAMSIZ as usize, 0);
+        Self(padded)
     }
 
     /// Creates an element from an address and a port of a Service.

@@ -6,6 +6,8 @@ use types::address::Family;
 /// Family of a table (`NFPROTO_*`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum TableFamily {
+    /// Hooks of both IPv4 and IPv6.
+    Inet = 1,
     /// Hooks of IPv4.
     Ip = 2,
     /// Hooks of ARP.
@@ -33,8 +35,16 @@ impl From<Family> for TableFamily {
 pub enum TableKind {
     /// Built by `announcer_core::fence::table`.
     Fence,
-    /// Built by `announcer_core::port_filter`.
-    PortFilter,
+    /// Built by `announcer_core::port_filter::table`.
+    PortFilterA,
+    /// The same; the two replace each other in turns.
+    PortFilterB,
+    /// The port filter of 0.8.0, one for each interface. It outlasts that process, and has to be removed.
+    InterfaceFilter,
+    /// Built by `announcer_core::ping_replies`.
+    PingA,
+    /// The same; the two replace each other in turns.
+    PingB,
     /// Built by `announcer_core::forwarding::table`.
     ForwardingA,
     /// The same; the two replace each other in turns.
@@ -73,7 +83,8 @@ impl TableKind {
     pub const fn families(self) -> &'static [TableFamily] {
         match self {
             Self::Fence => &[TableFamily::Netdev, TableFamily::Arp, TableFamily::Ip6],
-            Self::PortFilter => &[TableFamily::Netdev],
+            Self::PortFilterA | Self::PortFilterB => &[TableFamily::Inet],
+            Self::InterfaceFilter => &[TableFamily::Netdev],
             Self::SteeringA | Self::SteeringB => {
                 &[TableFamily::Netdev, TableFamily::Ip, TableFamily::Ip6]
             }
@@ -87,17 +98,29 @@ impl TableKind {
             | Self::LostNodesA
             | Self::LostNodesB
             | Self::LoopFilter
+            | Self::PingA
+            | Self::PingB
             | Self::ShutdownResets
             | Self::Redirect
             | Self::ConnectionCounters => &[TableFamily::Ip, TableFamily::Ip6],
         }
     }
 
+    /// Returns the first of them. A fence has its addresses there.
+    #[must_use]
+    pub fn main_family(self) -> TableFamily {
+        self.families().first().copied().unwrap_or_default()
+    }
+
     /// Common prefix of the names of all such tables; no prefix is the start of another.
     const fn prefix(self) -> &'static str {
         match self {
             Self::Fence => "kube-vip-",
-            Self::PortFilter => "kube-vip.ports-",
+            Self::PortFilterA => "kube-vip.ports.a-",
+            Self::PortFilterB => "kube-vip.ports.b-",
+            Self::InterfaceFilter => "kube-vip.ports-",
+            Self::PingA => "kube-vip.ping.a-",
+            Self::PingB => "kube-vip.ping.b-",
             Self::MacTranslation => "kube-vip.macs-",
             Self::LoopFilter => "kube-vip.loops-",
             Self::ShutdownResets => "kube-vip.resets-",

@@ -15,6 +15,7 @@ fn pings_need_a_service_and_begin_with_the_next_node() {
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
             exclusion: None,
+            tunnel_addresses: Vec::new(),
             labels: Labels::default(),
             addresses: vec![IpAddr::from([198, 51, 100, number])],
         })
@@ -55,6 +56,7 @@ fn node_is_not_pinged_at_a_vip() {
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
             exclusion: None,
+            tunnel_addresses: Vec::new(),
             labels: Labels::default(),
             addresses,
         }));
@@ -74,6 +76,7 @@ fn node_is_pinged_at_an_address_that_another_load_balancer_reports() {
         health: NodeHealth::HEALTHY,
         service_labels: BTreeMap::new(),
         exclusion: None,
+        tunnel_addresses: Vec::new(),
         labels: Labels::default(),
         addresses: vec![address],
     }));

@@ -91,7 +91,7 @@ proptest! {
         simulation.apply(Event::Cluster(ClusterEvent::NodeUpdated(Node {
             name: name(1),
             health: NodeHealth::HEALTHY,
-            service_labels: BTreeMap::new(), exclusion: None,
+            service_labels: BTreeMap::new(), exclusion: None, tunnel_addresses: Vec::new(),
             labels: Labels::new([label].into_iter().filter(|_| !zone.is_empty())),
             addresses: Vec::new(),
         })));

@@ -182,6 +182,7 @@ fn redirect_lasts_beyond_90_seconds_only_while_the_node_is_not_ready() {
             health,
             service_labels: BTreeMap::new(),
             exclusion: None,
+            tunnel_addresses: Vec::new(),
             labels: Default::default(),
             addresses: Vec::new(),
         };

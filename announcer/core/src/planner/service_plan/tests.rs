@@ -10,7 +10,7 @@ use types::state_machine::{StateMachine, Time};
 
 /// Configurations that use each part of the plan.
 fn configs() -> [Config; 6] {
-    let with_rules = Config { port_filter: true, label_node: true, port_mapping: true, ..config() };
+    let with_rules = Config { label_node: true, port_mapping: true, ..config() };
     let alone = Config { ownership_mode: OwnershipMode::PerService, ..with_rules.clone() };
     let by_subnet = Config { interface_by_subnet: true, ..with_rules.clone() };
     let all_nodes = config_for_all_nodes();

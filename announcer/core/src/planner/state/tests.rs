@@ -41,6 +41,7 @@ fn nodes_on_link_are_those_in_its_subnets() {
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
             exclusion: None,
+            tunnel_addresses: Vec::new(),
             labels: Labels::default(),
             addresses: vec![ip.parse().unwrap()],
         }))

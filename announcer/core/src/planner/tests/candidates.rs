@@ -33,6 +33,7 @@ fn three_racks() -> PlannerState {
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
             exclusion: None,
+            tunnel_addresses: Vec::new(),
             labels: Labels::new([("rack", rack)]),
             addresses: vec![format!("192.0.2.{number}").parse().unwrap()],
         };

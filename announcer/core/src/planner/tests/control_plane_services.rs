@@ -8,6 +8,7 @@ use crate::model::interface::Interface;
 use crate::model::reserved_addresses::{ControlPlaneRecord, ReservedAddressEvent};
 use types::egress::{EgressOptions, EgressRequest};
 use types::kubernetes::{DsrRequest, Role};
+use types::source_ranges::SourceRanges;
 
 const VIP: &str = "192.0.2.10";
 
@@ -58,9 +59,21 @@ fn service_gets_the_status_in_one_write_and_is_in_no_group() {
     assert_eq!(fixture.web.control_plane_vips(), [VIP.parse().unwrap()]);
     let plan = plan(&fixture.planner.state, &services_only());
     assert!(groups(&plan).all(|group| group.vips.is_empty()), "{:?}", plan.vip_groups);
+    assert!(!plan.traffic_rules.needs_port_filter(), "{:?}", plan.traffic_rules);
 
     fixture.input(lease_read("n3", &[7443]));
     assert_eq!(fixture.run(60), 0, "a failover of the control plane costs no write");
+}
+
+#[test]
+fn source_ranges_hold_for_the_ports_of_the_service_alone() {
+    let mut web = ingress();
+    web.options.source_ranges = SourceRanges::parse(&[], Some("10.0.0.0/8")).map(Box::new);
+    let fixture = settled(services_only(), web);
+    let rules = plan(&fixture.planner.state, &services_only()).traffic_rules;
+    let restricted = &rules.restricted_ports[&VIP.parse().unwrap()];
+    assert_eq!(*restricted[0].ports, [ServicePort::tcp(443)]);
+    assert!(rules.open_ports.is_empty(), "{rules:?}");
 }
 
 #[test]
@@ -108,10 +121,7 @@ fn edit_that_would_endanger_the_address_empties_the_status() {
 }
 
 #[test]
-fn port_filter_ipvs_and_a_static_pod_of_an_earlier_version_are_refused() {
-    let with_filter = Config { port_filter: true, ..services_only() };
-    assert_refused(&settled(with_filter, ingress()), "port filter");
-
+fn ipvs_and_a_static_pod_of_an_earlier_version_are_refused() {
     let name = InterfaceName("kube-ipvs0".to_owned());
     let ipvs = Interface { name, index: 9, mac: None, carrier: false };
     let mut fixture = settled(services_only(), ingress());

@@ -205,7 +205,7 @@ fn any_service(namespace: &'static str) -> impl Strategy<Value = (Service, Vec<&
 }
 
 fn configs() -> Vec<Config> {
-    let single = Config { port_filter: true, ..config() };
+    let single = config();
     let alone = Config { ownership_mode: OwnershipMode::PerService, ..single.clone() };
     let by_subnet = Config { interface_by_subnet: true, ..single.clone() };
     vec![single, alone, by_subnet, config_for_all_nodes()]

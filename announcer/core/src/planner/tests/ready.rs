@@ -244,6 +244,7 @@ fn only_the_first_nodes_report_that_they_lack_the_interface() {
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
             exclusion: None,
+            tunnel_addresses: Vec::new(),
             labels: Default::default(),
             addresses: Default::default(),
         };

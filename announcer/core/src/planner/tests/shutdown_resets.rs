@@ -22,6 +22,7 @@ fn node(name: &str, health: NodeHealth) -> Event {
         name: NodeName(name.to_owned()),
         health,
         exclusion: None,
+        tunnel_addresses: Vec::new(),
         service_labels: Default::default(),
         labels: Default::default(),
         addresses: Vec::new(),

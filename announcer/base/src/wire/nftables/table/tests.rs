@@ -31,7 +31,7 @@ fn invalid_names_are_rejected() {
 }
 
 fn kind() -> impl Strategy<Value = TableKind> {
-    prop_oneof![Just(TableKind::Fence), Just(TableKind::PortFilter)]
+    prop_oneof![Just(TableKind::Fence), Just(TableKind::PortFilterA)]
 }
 
 proptest! {

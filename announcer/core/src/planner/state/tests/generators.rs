@@ -29,6 +29,7 @@ use types::kubernetes::{
 };
 use types::labels::Labels;
 use types::port_mapping::PortMappingOptions;
+use types::source_ranges::SourceRanges;
 use types::state_machine::Time;
 
 /// Address lists as users write them, including invalid ones.
@@ -55,6 +56,7 @@ const IPS: [&str; 5] = ["192.0.2.1", "192.0.2.2", "2001:db8::1", "127.0.0.1", ":
 pub(crate) enum Subject {
     Service(ServiceKey),
     ClusterIps(ServiceKey),
+    ExternalPorts(ServiceKey),
     ServiceNames,
     Slice(ObjectKey),
     /// An interface and its addresses, which are removed with it.
@@ -166,6 +168,7 @@ fn cluster_subject(event: &ClusterEvent) -> Option<Subject> {
         ClusterEvent::NodeUpdated(Node { name, .. }) | ClusterEvent::NodeDeleted(name) => {
             Subject::Node(name.clone())
         }
+        ClusterEvent::ExternalPortsChanged(key, _) => Subject::ExternalPorts(key.clone()),
         ClusterEvent::HeardNodesChanged(_) => Subject::HeardNodes,
         ClusterEvent::SuspectNodesChanged(_) => Subject::LostNodes,
         ClusterEvent::PoolsChanged(_)
@@ -458,7 +461,9 @@ fn service_options() -> impl Strategy<Value = ServiceOptions> {
                 is_cloud_control_plane: false,
                 applied: Default::default(),
                 by_provider: Default::default(),
-                has_source_ranges: false,
+                // One more strategy would change what the recorded seeds stand for.
+                source_ranges: SourceRanges::parse(&[], flush.then_some("10.0.0.0/8"))
+                    .map(Box::new),
                 allocation_record: None,
                 location: None,
                 allocation: None,
@@ -517,6 +522,7 @@ fn node() -> impl Strategy<Value = Node> {
         health: NodeHealth(health),
         service_labels: provides,
         exclusion: None,
+        tunnel_addresses: Vec::new(),
         labels: Labels::default(),
         addresses: Vec::new(),
     })
