@@ -7,10 +7,10 @@ use crate::state::known_service::requested_vips;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::annotations::ANNOUNCED_BY_POOL;
-use types::kubernetes::{Service, ServiceKey, ServiceType, TrafficPolicy};
+use types::kubernetes::{Service, ServiceKey, TrafficPolicy};
 use types::placement::known_pools::{KnownPools, Obstacle};
 use types::placement::place;
-use types::placement::settings::{Modes, ServiceSettings};
+use types::placement::settings::Modes;
 use types::pools::{ALLOW_FEATURES_PREFIX, AnnounceMode, NAMED_POOL_PREFIX, Pool, Pools};
 use types::tenants::{check_address, forbidden_features};
 
@@ -84,18 +84,8 @@ impl<'a> Subject<'a> {
     fn new(service: &'a Service, snapshot: &Snapshot) -> Option<Self> {
         let announcers = &snapshot.installation.announcers;
         let settings = announcers.iter().find(|settings| settings.serves(service));
-        let may_be_served = announcers.is_empty()
-            && (ServiceSettings::default().serves(service)
-                || service.load_balancer_class == snapshot.class);
-        let is_left_alone = service.kind != ServiceType::LoadBalancer
-            || service.deleting
-            || service.ignored
-            || service.options.is_cloud_control_plane;
         // No pool decides about the control-plane address.
-        if is_left_alone
-            || !service.control_plane_vips().is_empty()
-            || (settings.is_none() && !may_be_served)
-        {
+        if !snapshot.is_for_kube_vip(service) || !service.control_plane_vips().is_empty() {
             return None;
         }
         let is_followed = settings.is_some_and(|settings| settings.follows(service));

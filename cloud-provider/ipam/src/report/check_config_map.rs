@@ -6,6 +6,7 @@ use crate::reconcile::reconcile;
 use crate::report::announcing_nodes::{AnnouncingNodes, unused_peers};
 use crate::report::check_announcements::check_announcements;
 use crate::report::check_node_pools::check_node_pools;
+use crate::report::check_source_ranges::check_source_ranges;
 use crate::report::explain::explain_choice;
 use crate::report::findings::{Finding, Rule, join_names};
 use crate::report::pools_report::services_without_address;
@@ -48,6 +49,7 @@ pub fn validate(data: &BTreeMap<String, String>, snapshot: Option<Snapshot>) -> 
     if let Some(nodes) = AnnouncingNodes::new(&pools, &snapshot) {
         findings.extend(nodes.unmatched_selectors());
     }
+    findings.extend(check_source_ranges(&pools, &snapshot));
     findings.extend(check_cluster(data, snapshot));
     findings.sort_by(|one, other| {
         (one.rule.severity(), &one.key).cmp(&(other.rule.severity(), &other.key))

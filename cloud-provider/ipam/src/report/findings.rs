@@ -121,11 +121,13 @@ pub enum Rule {
     AddressNotKept,
     /// The addresses of the nodes of a pool do not suit DNS or a Gateway.
     NodeAddresses,
+    /// The source ranges of a Service refuse clients that kube-proxy alone would admit.
+    SourceRanges,
 }
 
 impl Rule {
     /// All rules, errors first.
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 31] = [
         Self::NotYaml,
         Self::NoConfigMap,
         Self::Repeated,
@@ -156,6 +158,7 @@ impl Rule {
         Self::PeersUnused,
         Self::AddressNotKept,
         Self::NodeAddresses,
+        Self::SourceRanges,
     ];
 
     /// Returns the severity of findings of this rule.
@@ -191,7 +194,8 @@ impl Rule {
             | Self::NoNodeMatches
             | Self::PeersUnused
             | Self::AddressNotKept
-            | Self::NodeAddresses => Severity::Warning,
+            | Self::NodeAddresses
+            | Self::SourceRanges => Severity::Warning,
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::state::event::Event;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use types::kubernetes::{ObjectKey, Service, ServiceKey};
+use types::kubernetes::{ObjectKey, Service, ServiceKey, ServiceType};
 use types::labels::Labels;
 use types::placement::known_pools::KnownPools;
 use types::placement::settings::{Modes, ServiceSettings};
@@ -79,6 +79,23 @@ impl Snapshot {
             Event::ServiceUpdated(service) => Some(service),
             _ => None,
         })
+    }
+
+    /// Returns whether kube-vip is meant to announce `service`.
+    pub(crate) fn is_for_kube_vip(&self, service: &Service) -> bool {
+        let is_left_alone = service.kind != ServiceType::LoadBalancer
+            || service.deleting
+            || service.ignored
+            || service.options.is_cloud_control_plane;
+        if is_left_alone {
+            return false;
+        }
+        let announcers = &self.installation.announcers;
+        if announcers.is_empty() {
+            return ServiceSettings::default().serves(service)
+                || service.load_balancer_class == self.class;
+        }
+        announcers.iter().any(|settings| settings.serves(service))
     }
 
     /// Returns what the running nodes know once the ConfigMap has these `pools`.

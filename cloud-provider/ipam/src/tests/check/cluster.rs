@@ -7,7 +7,8 @@ use crate::report::snapshot::Snapshot;
 use crate::state::event::Event;
 use crate::state::free_addresses::Reserver;
 use crate::tests::cluster::{annotated, pools_seen, service};
-use types::kubernetes::{FamilyPolicy, Service};
+use types::kubernetes::{FamilyPolicy, Ingress, Service};
+use types::source_ranges::SourceRanges;
 
 /// Returns the findings for these Services when the pools change from `now` to `pools`.
 fn findings_after_change(
@@ -25,6 +26,41 @@ fn findings_after_change(
 fn service_with_address(name: &str, address: &str) -> Service {
     let load_balancer_ip = Some(address.to_owned());
     Service { is_managed: true, load_balancer_ip, ..annotated("shop", name, address) }
+}
+
+/// Returns a Service with these source ranges, and with the `addresses` in its status.
+fn restricted(name: &str, addresses: &str, field: &[&str], annotation: Option<&str>) -> Service {
+    let mut service = Service { is_managed: true, ..annotated("shop", name, addresses) };
+    let entry = |ip: &str| Ingress { ip: ip.parse().unwrap(), is_vip: true, ports: Vec::new() };
+    service.ingress = addresses.split(',').map(entry).collect();
+    let field = Vec::from_iter(field.iter().map(ToString::to_string));
+    service.options.source_ranges = SourceRanges::parse(&field, annotation).map(Box::new);
+    service
+}
+
+#[test]
+fn services_that_only_kube_vip_closes_are_named_with_the_edit() {
+    const RANGE: &str = "198.51.100.0/24";
+    let services = [
+        restricted("annotated", "192.0.2.1", &[], Some(RANGE)),
+        restricted("dual", "192.0.2.2,2001:db8::2", &[RANGE], None),
+        restricted("single", "192.0.2.3", &[RANGE], Some("10.0.0.0/8")),
+        restricted("chart", "192.0.2.4,2001:db8::4", &["0.0.0.0/0"], None),
+        restricted("both", "192.0.2.5,2001:db8::5", &[RANGE, "::/0"], None),
+        restricted("unannounced", "203.0.113.1", &[], Some(RANGE)),
+        Service { ignored: true, ..restricted("ignored", "192.0.2.6", &[], Some(RANGE)) },
+    ];
+    let pools = [
+        ("cidr-global", "192.0.2.0/24,2001:db8::/64"),
+        ("pool-others", "addresses: [203.0.113.0/24]\nannounce: none"),
+    ];
+    let mut found = findings_after_change(&services, &pools, &pools);
+    found.retain(|(rule, _)| *rule == Rule::SourceRanges);
+    let [(_, annotation), (_, family)] = found.as_slice() else { panic!("{found:?}") };
+    assert!(annotation.contains("of shop/annotated, which"), "{annotation}");
+    assert!(annotation.contains("remove the annotation to keep them open"), "{annotation}");
+    assert!(family.contains("all IPv6 clients of shop/dual, whose"), "{family}");
+    assert!(family.contains("add ::/0"), "{family}");
 }
 
 #[test]
