@@ -5,6 +5,7 @@
 
 mod allocation;
 mod announcement;
+mod port_filter;
 
 use crate::facts::Facts;
 use crate::facts::answers::{BgpStatus, NodeStatus};
@@ -418,6 +419,7 @@ impl<'a> Diagnosis<'a> {
         announcement::add_routes(self, &subject, &mut chain);
         announcement::add_status(&subject, &mut chain);
         late.into_iter().for_each(|(name, link)| chain.add(name, link));
+        port_filter::add_dropped_packets(self, &subject, &mut chain);
         chain
     }
 

@@ -3,7 +3,7 @@
 mod cluster;
 
 use crate::chain::{Diagnosis, LinkName};
-use crate::explain::Explanation;
+use crate::explain::{Connection, Explanation};
 use crate::facts::{Facts, HeldLease};
 use crate::gather::questions;
 use crate::output::{Level, Report, Style};
@@ -66,6 +66,39 @@ default/web has no broken link.
         explained(&cluster.facts()),
         expected.replace(", and kube-vip.io/Ready is True", "")
     );
+}
+
+#[test]
+fn dropped_packets_name_the_port_filter_and_break_no_link() {
+    let mut cluster = Cluster::healthy();
+    cluster.answers[0].1["droppedPackets"] = json!([
+        {"address": ADDRESS, "toClosedPorts": 3, "outsideSourceRanges": 1},
+        {"address": "192.0.2.201", "toClosedPorts": 9, "outsideSourceRanges": 9},
+    ]);
+    let text = explained(&cluster.facts());
+    let closed = "the port filter on n1 has dropped 3 packets to closed ports of 192.0.2.200";
+    assert!(
+        text.contains(closed) && text.contains("kube-vip.io/ignore-service-security"),
+        "{text}"
+    );
+    assert!(!text.contains("9 packets") && !text.contains("source ranges"), "{text}");
+    assert!(text.ends_with("default/web has no broken link.\n"), "{text}");
+
+    cluster.services[0]["spec"]["loadBalancerSourceRanges"] = json!(["10.0.0.0/8"]);
+    let text = explained(&cluster.facts());
+    assert!(text.contains("1 packet to 192.0.2.200 from outside the source ranges"), "{text}");
+}
+
+#[test]
+fn reset_of_a_family_without_source_ranges_is_not_blamed_on_the_pods() {
+    let mut cluster = Cluster::healthy();
+    cluster.services[0]["spec"]["loadBalancerSourceRanges"] = json!(["2001:db8::/32"]);
+    let facts = cluster.facts();
+    let address = format!("{ADDRESS}:80").parse().unwrap();
+    let refused = Connection { address, ok: false, message: String::new(), is_refused: true };
+    let text = Explanation::new(&facts, &facts.services[0], vec![refused]).text(Style::Plain);
+    assert!(text.contains("loadBalancerSourceRanges may leave this machine out"), "{text}");
+    assert!(!text.contains("targetPort"), "{text}");
 }
 
 #[test]

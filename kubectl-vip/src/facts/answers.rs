@@ -5,6 +5,7 @@ use serde::Deserialize;
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 use types::node_status::candidates::CandidatesStatus;
+use types::node_status::features::DroppedPackets;
 use types::node_status::{AddressStatus, RoutedAddressStatus, ServiceStatus, VipGroupStatus};
 use types::node_summary::NodeSummary;
 
@@ -28,6 +29,7 @@ pub(crate) struct NodeStatus {
     /// By `namespace/name`.
     pub(crate) services: HashMap<String, ServiceStatus>,
     pub(crate) routed: HashMap<IpAddr, RoutedAddressStatus>,
+    pub(crate) dropped_packets: HashMap<IpAddr, DroppedPackets>,
     candidates: Vec<CandidatesStatus>,
     /// Positions in `groups` and in [`VipGroupStatus::addresses`].
     positions: HashMap<IpAddr, (usize, usize)>,
@@ -35,11 +37,12 @@ pub(crate) struct NodeStatus {
 
 /// The parts of [`types::node_status::Status`] in use. The rest is skipped, because it may be large.
 #[derive(Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct StatusJson {
     groups: Vec<VipGroupStatus>,
     services: Vec<ServiceStatus>,
     routed: Vec<RoutedAddressStatus>,
+    dropped_packets: Vec<DroppedPackets>,
     candidates: Vec<CandidatesStatus>,
 }
 
@@ -58,6 +61,7 @@ impl From<StatusJson> for NodeStatus {
                 .map(|status| (status.service.clone(), status))
                 .collect(),
             routed: json.routed.into_iter().map(|routed| (routed.address, routed)).collect(),
+            dropped_packets: json.dropped_packets.into_iter().map(|it| (it.address, it)).collect(),
             candidates: json.candidates,
             positions,
         }
