@@ -28,6 +28,7 @@ pub mod placement;
 pub mod pools;
 mod port;
 pub mod port_mapping;
+pub mod port_mapping_record;
 pub mod ready;
 pub mod reason;
 pub mod renumbering;
