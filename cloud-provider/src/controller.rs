@@ -247,6 +247,7 @@ impl<'a> Term<'a> {
     /// Applies `first` and the events queued behind it, then plans once and publishes the changes.
     fn handle_events(&mut self, first: Event, events_rx: &mut mpsc::Receiver<Event>) {
         let now = self.context.clock.now();
+        self.ipam.set_time(now);
         self.apply_event(first);
         for _ in 1..EVENT_QUEUE_LEN {
             let Ok(event) = events_rx.try_recv() else { break };
@@ -262,6 +263,7 @@ impl<'a> Term<'a> {
 
     /// Updates the plan and publishes the changes, which were caused by events received at `now`.
     fn plan_and_queue_patches(&mut self, now: Time) {
+        self.ipam.set_time(now);
         reconcile(&mut self.ipam);
         if let Some(metal) = &mut self.metal {
             metal.advance(&mut self.ipam, &self.context.metrics);

@@ -8,6 +8,7 @@ pub mod fencing;
 pub mod free_addresses;
 pub(crate) mod holders;
 pub(crate) mod known_service;
+pub(crate) mod left_mappings;
 pub(crate) mod missing_config_map;
 pub mod node_state;
 pub mod plan;
@@ -25,6 +26,7 @@ use crate::state::cloud_needs::{CloudNeeds, requests_nothing};
 use crate::state::event::Event;
 use crate::state::free_addresses::{AddressUsage, PoolState, Reserver};
 use crate::state::known_service::KnownService;
+use crate::state::left_mappings::LeftMappings;
 use crate::state::missing_config_map::ConfigMapHints;
 use crate::state::node_state::{NodeInfo, NodePorts, NodeView, ReadyPods};
 use crate::state::plan::Plan;
@@ -41,6 +43,7 @@ use types::kubernetes::{ObjectKey, Service, ServiceKey, ServiceType, TrafficPoli
 use types::placement::known_pools::KnownPools;
 use types::pools::{ParsePoolsError, Pools};
 use types::reason::Reason;
+use types::state_machine::Time;
 
 /// The latest known state of the cluster, and all decisions that the watch has not confirmed yet.
 ///
@@ -52,6 +55,7 @@ pub struct IpamState {
     pub(crate) in_use: AddressUsage,
     /// The addresses of nodes and the control plane, by owner.
     pub(crate) reserved: BTreeMap<Reserver, BTreeSet<Vip>>,
+    pub(crate) left_mappings: LeftMappings,
     /// The ports in use per address; `None` while no namespace allows sharing.
     pub(crate) ports: Option<PortRanges>,
     /// `None` until the ConfigMap has been read, or found not to exist.
@@ -141,6 +145,11 @@ impl IpamState {
     #[must_use]
     pub const fn config_map(&self) -> Option<&ObjectKey> {
         self.config_map.as_ref()
+    }
+
+    /// Sets the time of the events and the plan that follow. Only port mappings end by it, which no Service waits for.
+    pub const fn set_time(&mut self, now: Time) {
+        self.left_mappings.set_time(now);
     }
 
     /// Applies an event. The next [`crate::reconcile::reconcile`] takes it into account.

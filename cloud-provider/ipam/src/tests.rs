@@ -8,6 +8,7 @@ mod copies;
 mod edits;
 mod external_ips;
 mod fencing;
+mod left_mappings;
 mod lifecycle;
 mod messages;
 mod metallb;

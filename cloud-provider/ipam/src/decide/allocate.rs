@@ -264,13 +264,30 @@ fn pick_address(
     {
         return Some(*vip);
     }
-    let free = ipam.in_use.free_addresses().next_free(&pool.key, family, order);
+    let pick = |is_wanted: &dyn Fn(Vip) -> bool| {
+        pick_new_address(ipam, requester, pool, family, order, is_wanted)
+    };
+    // A router may still forward to the address of a Service that has gone, so such an address comes last.
+    pick(&|vip| !ipam.left_mappings.may_expose(&requester.service.key, vip))
+        .or_else(|| pick(&|_| true))
+}
+
+/// Returns an address of `pool` that `is_wanted`: one to share, or a free one.
+fn pick_new_address(
+    ipam: &IpamState,
+    requester: Requester<'_>,
+    pool: &Pool,
+    family: Family,
+    order: SearchOrder,
+    is_wanted: &dyn Fn(Vip) -> bool,
+) -> Option<Vip> {
+    let free = ipam.in_use.free_addresses().next_free(&pool.key, family, order, is_wanted);
     // With a sharing key, prefer a free address: no other Service there uses the ports that the next Service
     // with this key needs.
     if family == Family::V6 || (free.is_some() && sharing_key(requester.service).is_some()) {
         return free;
     }
-    find_shareable_address(ipam, requester, pool, order).or(free)
+    find_shareable_address(ipam, requester, pool, order, is_wanted).or(free)
 }
 
 /// Returns an address of `pool` that the Service already holds, alone or on ports that do not collide with other
@@ -545,10 +562,11 @@ fn find_shareable_address(
     requester: Requester<'_>,
     pool: &Pool,
     order: SearchOrder,
+    is_wanted: &dyn Fn(Vip) -> bool,
 ) -> Option<Vip> {
     let Supply::Addresses(set) = pool.supply(Family::V4) else { return None };
     let ports = ipam.ports.as_ref().filter(|_| may_share_address(ipam, requester.service))?;
-    let search = SharedAddressSearch { requester, pool, ports, order };
+    let search = SharedAddressSearch { requester, pool, ports, order, is_wanted };
     // In one order with the addresses that are listed individually.
     let ranges = set.all_ranges();
     let mut ranges: Vec<_> = ranges.iter().map(|span| (*span.start(), *span.end())).collect();
@@ -573,7 +591,10 @@ fn find_shareable_in_range(
         }?;
         let at = number_from_address(candidate.ip());
         let range = search.ports.used_range(at, &search.requester.service.ports);
-        if range.is_none() && can_join_holders(ipam, search.requester, search.pool, candidate) {
+        if range.is_none()
+            && (search.is_wanted)(candidate)
+            && can_join_holders(ipam, search.requester, search.pool, candidate)
+        {
             return Some(candidate);
         }
         let (start, end) = range.unwrap_or((at, at));
@@ -606,6 +627,7 @@ struct SharedAddressSearch<'a> {
     pool: &'a Pool,
     ports: &'a PortRanges,
     order: SearchOrder,
+    is_wanted: &'a dyn Fn(Vip) -> bool,
 }
 
 fn can_share(service: &Service) -> bool {

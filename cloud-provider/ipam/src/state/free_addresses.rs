@@ -10,6 +10,7 @@ use types::address::{Family, Vip};
 use types::kubernetes::ServiceKey;
 use types::pools::{
     AddressSet, Pools, SearchOrder, Supply, is_assigned_only_individually, number_from_address,
+    vip_from_number,
 };
 
 /// Usage of one pool in one address family.
@@ -106,10 +107,16 @@ impl FreeAddresses {
         });
     }
 
-    /// Returns the first free address of this pool and family in `order`. Takes O(log n) for n addresses in use,
-    /// independent of the size of the pool.
-    pub(crate) fn next_free(&self, pool: &str, family: Family, order: SearchOrder) -> Option<Vip> {
-        self.free_list(pool, family)?.next_free(order)
+    /// Returns the first free address of this pool and family in `order` that `is_wanted`. Takes O(log n) for n addresses
+    /// in use and a step for each unwanted one, independent of the size of the pool.
+    pub(crate) fn next_free(
+        &self,
+        pool: &str,
+        family: Family,
+        order: SearchOrder,
+        is_wanted: impl Fn(Vip) -> bool,
+    ) -> Option<Vip> {
+        self.free_list(pool, family)?.next_free(order, is_wanted)
     }
 
     /// Returns the usage of a pool; `None` if it has no addresses of this family.
@@ -135,7 +142,7 @@ impl FreeAddresses {
         });
         pairs.filter_map(move |(family, first, one, other)| {
             let keys = (&*self.free_lists.get(one)?.key, &*self.free_lists.get(other)?.key);
-            let vip = types::pools::vip_from_number(family, first)?;
+            let vip = vip_from_number(family, first)?;
             seen.insert((one, other)).then_some((keys.0, keys.1, vip))
         })
     }
@@ -208,25 +215,20 @@ impl PoolFreeList {
         }
     }
 
-    fn next_free(&self, order: SearchOrder) -> Option<Vip> {
-        let number = match order {
-            SearchOrder::Ascending => {
-                let range = self.ranges.first().map(|range| *range.start());
-                range.into_iter().chain(self.individual.first().copied()).min()
-            }
+    fn next_free(&self, order: SearchOrder, is_wanted: impl Fn(Vip) -> bool) -> Option<Vip> {
+        let family = self.set.family();
+        let wanted = |number| vip_from_number(family, number).filter(|vip| is_wanted(*vip));
+        let in_ranges = self.ranges.iter().flat_map(Clone::clone);
+        let mut in_ranges = in_ranges
+            .filter(|number| !is_assigned_only_individually(family, *number))
+            .filter_map(wanted);
+        let mut individual = self.individual.iter().copied().filter_map(wanted);
+        match order {
+            SearchOrder::Ascending => in_ranges.next().into_iter().chain(individual.next()).min(),
             SearchOrder::Descending => {
-                let range = self.ranges.last().and_then(|range| self.last_assignable(*range.end()));
-                range.into_iter().chain(self.individual.last().copied()).max()
+                in_ranges.next_back().into_iter().chain(individual.next_back()).max()
             }
-        };
-        types::pools::vip_from_number(self.set.family(), number?)
-    }
-
-    /// Returns the highest assignable address up to `number`. It skips at most two addresses, .0 and .255.
-    fn last_assignable(&self, number: u128) -> Option<u128> {
-        let is_skipped = |number: &u128| is_assigned_only_individually(self.set.family(), *number);
-        std::iter::successors(Some(number), |number| number.checked_sub(1))
-            .find(|number| !is_skipped(number))
+        }
     }
 
     fn state(&self) -> PoolState {

@@ -53,6 +53,9 @@ impl IpamState {
         let with_new_owner = Vec::from_iter(
             released.iter().chain(&added).copied().filter(|vip| !is_only_external(known, *vip)),
         );
+        for vip in &released {
+            self.left_mappings.on_release(&known.service, *vip);
+        }
         if let Some(group) = self.sharing_group(&known.service) {
             for vip in &released {
                 self.sharing_keys.release(&group, *vip);

@@ -9,7 +9,7 @@ fn free_addresses(value: &str) -> FreeAddresses {
 
 fn take_all(free_addresses: &mut FreeAddresses, order: SearchOrder) -> Vec<String> {
     let next = || {
-        let vip = free_addresses.next_free("cidr-global", Family::V4, order)?;
+        let vip = free_addresses.next_free("cidr-global", Family::V4, order, |_| true)?;
         free_addresses.mark_used(vip);
         Some(vip.to_string())
     };
@@ -57,7 +57,9 @@ fn address_of_two_pools_is_taken_from_both() {
     free_addresses.mark_used("10.0.0.2".parse().unwrap());
     let used: Vec<_> = free_addresses.states().map(|state| state.used).collect();
     assert_eq!(used, [1, 1]);
-    let next = free_addresses.next_free("range-shop", Family::V4, SearchOrder::Ascending).unwrap();
+    let next = free_addresses
+        .next_free("range-shop", Family::V4, SearchOrder::Ascending, |_| true)
+        .unwrap();
     assert_eq!(next.to_string(), "10.0.0.3");
 }
 
@@ -93,7 +95,7 @@ proptest! {
                 free_addresses.mark_free(ipv4(one));
             }
             let free = || naive.difference(&taken).copied();
-            let next = |order| free_addresses.next_free("cidr-global", Family::V4, order);
+            let next = |order| free_addresses.next_free("cidr-global", Family::V4, order, |_| true);
             prop_assert_eq!(next(SearchOrder::Ascending), free().next().map(ipv4));
             prop_assert_eq!(next(SearchOrder::Descending), free().last().map(ipv4));
             let state = free_addresses.state("cidr-global", Family::V4).unwrap();
