@@ -66,8 +66,11 @@ pub(crate) fn start(
         addresses_updated_at: Mutex::default(),
         status_parts,
     };
-    let own_addresses =
-        own_address_filter(context.network.subscribe(), context.control_plane.subscribe());
+    let own_addresses = own_address_filter(
+        context.network.subscribe(),
+        context.control_plane.subscribe(),
+        context.standalone_vip_filter(),
+    );
     let handlers =
         http_handlers(heartbeats, context.not_ready.subscribe(), collector, pages, own_addresses);
     daemon.spawn(
@@ -127,13 +130,17 @@ fn http_handlers(
     }
 }
 
-/// Returns the filter for the addresses on which status and metrics answer: those of this host and of the control plane. Clients
-/// of a Service reach every port that this host listens on.
+/// Returns the filter for the addresses on which status and metrics answer: those of this host and of a cluster's control
+/// plane. Clients of a Service or of a standalone VIP may reach every port that this host listens on.
 fn own_address_filter(
     network_rx: watch::Receiver<Arc<HostNetwork>>,
     control_plane_rx: watch::Receiver<Option<BTreeSet<IpAddr>>>,
+    is_standalone_vip: AddressFilter,
 ) -> AddressFilter {
     Arc::new(move |ip| {
+        if is_standalone_vip(ip) {
+            return false;
+        }
         let is_control_plane =
             control_plane_rx.borrow().as_ref().is_some_and(|vips| vips.contains(&ip));
         is_control_plane

@@ -27,6 +27,7 @@ use announcer_core::planner::state::Event;
 use announcer_core::status::ServiceReport;
 use shared::clock::Clock;
 use shared::events::{EventMetrics, EventRecorder};
+use shared::http_admin::AddressFilter;
 use shared::kube_client::KubeConnection;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -148,6 +149,19 @@ pub(crate) struct UnhealthyBalancers {
 }
 
 impl Context {
+    /// Returns a filter for the VIPs of a host outside a cluster. Their clients may be the public, so what listens on all
+    /// addresses has to tell them from the host's own.
+    pub(crate) fn standalone_vip_filter(&self) -> AddressFilter {
+        if self.config.mode.standalone().is_none() {
+            return Arc::new(|_| false);
+        }
+        let (vips_rx, network_rx) = (self.control_plane.subscribe(), self.network.subscribe());
+        Arc::new(move |ip| {
+            let is_configured = vips_rx.borrow().as_ref().is_some_and(|vips| vips.contains(&ip));
+            is_configured && !network_rx.borrow().has_regular_address(ip)
+        })
+    }
+
     /// Creates all channels, and starts the task that writes Events.
     pub(crate) fn new(
         config: DaemonConfig,

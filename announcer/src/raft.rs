@@ -25,6 +25,7 @@ use announcer_core::raft::{Input, Output, OwnerRecords, RaftConfig, RecordSync};
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use shared::clock::{Clock, sleep_until};
+use shared::http_admin::AddressFilter;
 use shared::signals::wait_for_shutdown;
 use shared::tasks::{AbortOnDrop, send_if_changed};
 use std::collections::BTreeMap;
@@ -79,8 +80,13 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
         status.raft.clone_from(&status_rx.borrow());
         status::add_recorded_owners(status, records_rx.borrow().as_deref());
     });
-    let options =
-        RaftOptions { config_rx, key: context.files.hello_key.clone(), status_tx, metrics };
+    let options = RaftOptions {
+        config_rx,
+        key: context.files.hello_key.clone(),
+        is_vip: context.standalone_vip_filter(),
+        status_tx,
+        metrics,
+    };
     let channels = RecordChannels {
         ownership_rx: context.ownership.subscribe(),
         view_tx: context.records.clone(),
@@ -98,6 +104,8 @@ pub(crate) struct RaftOptions {
     /// The peers; `None` while this process is alone.
     pub(crate) config_rx: watch::Receiver<Option<RaftConfig>>,
     pub(crate) key: Option<HelloKey>,
+    /// Tells the addresses at which no peer is expected.
+    pub(crate) is_vip: AddressFilter,
     pub(crate) status_tx: watch::Sender<Option<RaftStatus>>,
     pub(crate) metrics: RaftMetrics,
 }
@@ -181,7 +189,8 @@ impl RaftTask {
                 return self.run_alone().await;
             }
         };
-        let mut server = AbortOnDrop::spawn("raft server", server::serve(Arc::clone(&member)));
+        let serve = server::serve(Arc::clone(&member), Arc::clone(&self.options.is_vip));
+        let mut server = AbortOnDrop::spawn("raft server", serve);
         let mut status_ticks = tokio::time::interval(STATUS_INTERVAL);
         status_ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         self.channels.ownership_rx.mark_changed();

@@ -13,6 +13,7 @@ mod from_haproxy;
 mod limits;
 mod listeners;
 mod needless_moves;
+mod own_ports;
 mod package;
 mod raft;
 mod reload;

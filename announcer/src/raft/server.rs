@@ -3,6 +3,7 @@
 use crate::raft::member::Member;
 use crate::raft::wire::{self, PREAMBLE, Stream};
 use announcer_core::raft::Peer;
+use shared::http_admin::AddressFilter;
 use shared::tasks::AbortOnDrop;
 use socket2::{Domain, Socket, Type};
 use std::collections::VecDeque;
@@ -27,7 +28,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 const TLS_HANDSHAKE: u8 = 22;
 
 /// Answers peers until it is dropped.
-pub(super) async fn serve(member: Arc<Member>) {
+pub(super) async fn serve(member: Arc<Member>, is_vip: AddressFilter) {
     let local = &member.config.local;
     let listener = loop {
         match listen(local) {
@@ -46,6 +47,12 @@ pub(super) async fn serve(member: Arc<Member>) {
             sleep(RETRY_DELAY).await;
             continue;
         };
+        // With a name it listens on all addresses. Peers never connect to a VIP, and its clients must not reach the record.
+        if matches!(local.host, Host::Name(_))
+            && stream.local_addr().is_ok_and(|own| is_vip(own.ip().to_canonical()))
+        {
+            continue;
+        }
         connections.retain(|(_, task)| !task.is_finished());
         if connections.len() >= MAX_CONNECTIONS {
             let count = |ip: &IpAddr| connections.iter().filter(|(other, _)| other == ip).count();

@@ -51,6 +51,7 @@ impl RunningPeer {
         let options = RaftOptions {
             config_rx: watch::channel(Some(config.clone())).1,
             key: key.map(|key| HelloKey::new(key.as_bytes()).unwrap()),
+            is_vip: Arc::new(|_| false),
             status_tx,
             metrics: RaftMetrics::default(),
         };

@@ -308,6 +308,14 @@ impl HostNetwork {
         addresses.any(|address| address.ip == ip && !address.may_be_vip())
     }
 
+    /// Returns whether `ip` is a regular address of this host. Those have a subnet; VIPs are host addresses.
+    #[must_use]
+    pub fn has_regular_address(&self, ip: IpAddr) -> bool {
+        let mut matching = self.other_addresses.iter().filter(|address| address.ip == ip);
+        matching
+            .any(|address| address.owner == AddressOwner::OtherProgram && !address.is_host_prefix())
+    }
+
     /// Returns whether kube-proxy runs in mode ipvs, or has done so since the boot.
     #[must_use]
     pub fn has_ipvs(&self) -> bool {

@@ -3,7 +3,7 @@
 
 use crate::model::config::{Config, ControlPlaneAddress, ControlPlaneConfig};
 use crate::model::hello::{GroupId, GroupName};
-use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
+use crate::model::interface::{HostAddress, InterfaceName};
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::peer_vip::{PeerVip, PeerVipState};
 use crate::model::problems::NodeError;
@@ -14,7 +14,7 @@ use crate::planner::features::Features;
 use crate::planner::groups::PlannedGroups;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use types::address::{Family, Vip};
+use types::address::Vip;
 use types::kubernetes::{Access, NodeHealth, Role};
 use types::text::short_list;
 
@@ -241,13 +241,9 @@ fn is_api_server_usable(state: &State) -> bool {
     }
 }
 
-/// Returns `true` if `vip` is a regular address of this host. Those have a subnet; VIPs are host addresses.
+/// Returns `true` if `vip` is a regular address of this host.
 pub(super) fn is_own_address(vip: Vip, state: &State) -> bool {
-    let host_prefix_len = if vip.family() == Family::V4 { 32 } else { 128 };
-    let mut matching = state.network.addresses().iter().filter(|address| address.ip == vip.ip());
-    matching.any(|address| {
-        address.owner == AddressOwner::OtherProgram && address.prefix_len < host_prefix_len
-    })
+    state.network.has_regular_address(vip.ip())
 }
 
 /// Returns the name of the group. It includes the lowest address, because other clusters on the segment use the same
