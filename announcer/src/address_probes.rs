@@ -1,4 +1,4 @@
-//! Asks by ARP and NDP whether another host has an address: before one that no node announces goes into
+//! Asks by ARP and NDP whether another host has an address: before one that no election probes goes into
 //! the status of a Service, and while an announced one is disputed.
 
 pub(crate) mod inherited;
@@ -6,17 +6,21 @@ pub(crate) mod inherited;
 use crate::context::Context;
 use crate::daemon::Daemon;
 use crate::election::observer::ProbeSocket;
-use announcer_core::address_probes::{AddressProbes, ProbeOptions};
+use announcer_core::address_probes::{AddressProbes, Answer, ProbeOptions};
+use announcer_core::election::Input;
 use announcer_core::model::arp_budget::ArpBudget;
+use announcer_core::model::heard_members::HeardMembers;
 use announcer_core::model::state::ownership::{OwnershipEvent, ProbeResults, WantedProbes};
 use announcer_core::planner::state::Event;
 use shared::clock::{Clock, sleep_until};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
+use types::address::Vip;
 use types::log_once::LogOnce;
 
 /// The interval is short, because the status of a Service waits for the result.
@@ -32,6 +36,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         budget: context.arp_budget.clone(),
         probes: AddressProbes::new(OPTIONS, context.arp_budget.clone()),
         wanted: WantedProbes::new(),
+        heard_rx: context.heard.subscribe(),
         sockets: BTreeMap::new(),
         errors: LogOnce::new(),
     };
@@ -44,6 +49,7 @@ struct Driver {
     budget: ArpBudget,
     probes: AddressProbes,
     wanted: WantedProbes,
+    heard_rx: watch::Receiver<Arc<HeardMembers>>,
     /// By interface index. Each is open only while answers matter.
     sockets: BTreeMap<u32, ProbeSocket>,
     errors: LogOnce<String>,
@@ -89,19 +95,28 @@ impl Driver {
     }
 
     fn set_wanted(&mut self, wanted: WantedProbes) {
-        let on_ethernet = wanted.iter().filter(|(_, interface)| interface.mac.is_some());
-        let indexes = on_ethernet.map(|(vip, interface)| (*vip, interface.index));
-        self.probes.set_wanted(self.clock.now(), indexes);
+        let on_ethernet = wanted.iter().filter(|(_, probe)| probe.interface.mac.is_some());
+        let probes =
+            on_ethernet.map(|(vip, probe)| (*vip, probe.interface.index, probe.checks.clone()));
+        self.probes.set_wanted_with_checks(self.clock.now(), probes);
         self.wanted = wanted;
     }
 
     /// A socket that fails is closed, and opened again for the next probe.
     fn receive_answers(&mut self) {
         let now = self.clock.now();
+        let heard = Arc::clone(&self.heard_rx.borrow());
         self.sockets.retain(|index, socket| {
-            let Ok(answers) = socket.receive_answers() else { return false };
-            for vip in answers {
-                self.probes.on_answer(now, *index, vip);
+            let Ok(inputs) = socket.receive_inputs() else { return false };
+            for input in inputs {
+                if let Input::NeighborReceived { ip, mac, .. } = input {
+                    let answer = Answer { ip, mac, is_from_node: heard.node_macs.contains(&mac) };
+                    self.probes.on_unchecked_answer(now, *index, answer);
+                } else if let Input::EchoReceived { ip, .. } = input
+                    && let Ok(vip) = Vip::new(ip)
+                {
+                    self.probes.on_echo(now, *index, vip);
+                }
             }
             true
         });
@@ -110,12 +125,11 @@ impl Driver {
     fn send_due(&mut self) {
         let now = self.clock.now();
         let mut attempts = Vec::new();
-        self.probes.send_due(now, |vip, permit| {
-            let Some(mac) = self.wanted.get(&vip).and_then(|interface| interface.mac) else {
-                return false;
-            };
-            let socket = open_once(&mut self.sockets, permit.index(), self.clock);
-            let result = socket.and_then(|socket| socket.send_probe(vip, mac, permit));
+        self.probes.send_due(now, |vip, question| {
+            let Some(wanted) = self.wanted.get(&vip) else { return false };
+            let Some(mac) = wanted.interface.mac else { return false };
+            let socket = open_once(&mut self.sockets, wanted.interface.index, self.clock);
+            let result = socket.and_then(|socket| socket.ask(vip, mac, question));
             let is_sent = result.is_ok();
             attempts.push(result);
             is_sent
@@ -137,7 +151,8 @@ impl Driver {
     fn results(&self) -> ProbeResults {
         let mut results = self.probes.results();
         // An interface without a hardware address has no neighbors that could be asked.
-        let without_neighbors = self.wanted.iter().filter(|(_, interface)| interface.mac.is_none());
+        let without_neighbors =
+            self.wanted.iter().filter(|(_, probe)| probe.interface.mac.is_none());
         results.extend(without_neighbors.map(|(vip, _)| (*vip, false)));
         results
     }

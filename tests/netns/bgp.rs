@@ -18,6 +18,7 @@ mod malformed_peer;
 mod mixed_modes;
 mod named_peers;
 mod node_annotations;
+mod other_hosts;
 mod other_speaker;
 mod ping;
 mod restarts;

@@ -44,7 +44,7 @@
 //! | `heardOn: {n2: [eth0, eth1]}` | the same with the interfaces |
 //! | `subnets: {nodes: {n1: 192.0.2.0/24}, expired: []}` | subnets that nodes have published for their `eth0`, separated by spaces, and those that nobody renews |
 //! | `conflict: 192.0.2.10` | another host keeps answering for this address |
-//! | `probed: {192.0.2.10: true}` | whether a host answers for addresses that no node announces |
+//! | `probed: {192.0.2.10: true}` | whether a host answers for addresses that no election probes |
 //! | `unusedGateways: [203.0.113.1]` | gateways of pools that no route of the node uses |
 //! | `unrouted: [203.0.113.96/28]` | addresses of pools for which the kernel has refused the routes to the gateway |
 //! | `pools: {cidr-shop: 192.0.2.8/29}` | the ConfigMap with pools and peers; `null`: it does not exist |

@@ -47,6 +47,8 @@ mod unheard;
 pub mod unicast;
 mod witnesses;
 
+pub use address_probe::NOBODY;
+
 use crate::election::address_probe::AddressProbes;
 use crate::election::connectivity::SegmentConnectivity;
 use crate::election::group_index::GroupIndex;

@@ -113,7 +113,7 @@ impl Driver {
             for vip in socket.receive_answers()? {
                 inheritance.on_other_host(now, vip);
             }
-            inheritance.poll(now, |vip, permit| socket.send_probe(vip, mac, permit).is_ok());
+            inheritance.poll(now, |vip, question| socket.ask(vip, mac, question).is_ok());
             if let Some(vips) = inheritance.vips() {
                 self.publish(name, vips);
             }

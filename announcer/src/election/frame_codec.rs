@@ -78,9 +78,7 @@ impl HelloCodec {
             }
             Output::SendProbe { ip, to, .. } => Some(encode_probe(*ip, *to, source.mac)),
             Output::SendPing { from, ip, to, ttl } => {
-                let (ether_type, packet) = echo::request(*from, *ip, *ttl)?;
-                let header = Header { destination: *to, source: source.mac, ether_type };
-                Some([header.encode().as_slice(), &packet].concat())
+                encode_ping(*from, *ip, *ttl, *to, source.mac)
             }
             Output::Report(_) => None,
         }
@@ -117,6 +115,19 @@ pub(super) fn encode_probe(ip: IpAddr, to: Option<MacAddress>, mac: MacAddress) 
         }
         IpAddr::V6(ip) => ndp::probe(ip, mac, to),
     }
+}
+
+/// Encodes a ping of `ip` from the addresses `from` and `mac`, to the hardware address `to`; `None` if the families differ.
+pub(super) fn encode_ping(
+    from: IpAddr,
+    ip: IpAddr,
+    ttl: u8,
+    to: MacAddress,
+    mac: MacAddress,
+) -> Option<Vec<u8>> {
+    let (ether_type, packet) = echo::request(from, ip, ttl)?;
+    let header = Header { destination: to, source: mac, ether_type };
+    Some([header.encode().as_slice(), &packet].concat())
 }
 
 /// Encodes an ordinary ARP request or neighbor solicitation for `ip`; `None` if `own` has no address of its family. A host that

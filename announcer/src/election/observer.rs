@@ -1,16 +1,21 @@
 //! Listens to hellos on an interface, and asks who answers for addresses, without taking part in the election.
 
-use crate::election::frame_codec::{DecodedFrame, HelloCodec, encode_probe};
+use crate::election::frame_codec::{
+    DecodedFrame, HelloCodec, encode_ping, encode_probe, encode_request,
+};
 use crate::election::socket::HelloSocket;
-use announcer_core::address_probes::{AddressProbes, ProbeOptions};
+use announcer_core::address_probes::{AddressProbes, ProbeOptions, Question};
 use announcer_core::doctor::SegmentFacts;
-use announcer_core::election::Input;
 use announcer_core::election::frame::HelloKey;
-use announcer_core::model::arp_budget::{ArpBudget, Permit};
+use announcer_core::election::{Input, NOBODY};
+use announcer_core::model::arp_budget::ArpBudget;
+use announcer_core::model::forwarding_advert::NodeAddresses;
 use announcer_core::model::interface::Interface;
+use anyhow::Context as _;
 use shared::clock::{Clock, sleep_until};
 use std::collections::BTreeSet;
 use std::future::poll_fn;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -24,6 +29,8 @@ const MAX_PROBE_TIME: Duration = Duration::from_secs(7);
 const MAX_PROBED: usize = 200;
 /// Time for which a probe waits for answers.
 const PROBE_INTERVAL: Duration = Duration::from_millis(600);
+/// The usual hop limit: a router that answers by proxy has to pass the ping on.
+const PING_TTL: u8 = 64;
 
 /// A socket that sends probes, and receives their answers.
 pub(crate) struct ProbeSocket {
@@ -47,14 +54,37 @@ impl ProbeSocket {
         self.socket.poll_readable(context)
     }
 
-    /// Asks all hosts for `vip`, from `mac`.
-    pub(crate) fn send_probe(
-        &self,
-        vip: Vip,
-        mac: MacAddress,
-        permit: Permit,
-    ) -> anyhow::Result<()> {
-        Ok(self.socket.send_neighbor(&encode_probe(vip.ip(), None, mac), permit)?)
+    /// Sends a `question` about `vip`, from `mac`.
+    pub(crate) fn ask(&self, vip: Vip, mac: MacAddress, question: Question) -> anyhow::Result<()> {
+        const OTHER_FAMILY: &str = "the source address is of another family";
+        let (frame, permit) = match question {
+            Question::ToAll(permit) => (encode_probe(vip.ip(), None, mac), permit),
+            Question::ToNobody(permit) => (encode_probe(vip.ip(), Some(NOBODY), mac), permit),
+            Question::ForGateway { gateway, source, permit } => {
+                let own = match source {
+                    IpAddr::V4(ip) => NodeAddresses { v4: Some(ip), v6: None },
+                    IpAddr::V6(ip) => NodeAddresses { v4: None, v6: Some(ip) },
+                };
+                (encode_request(gateway, None, mac, own).context(OTHER_FAMILY)?, permit)
+            }
+            Question::Ping { source, to } => {
+                let frame =
+                    encode_ping(source, vip.ip(), PING_TTL, to, mac).context(OTHER_FAMILY)?;
+                return Ok(self.socket.send(&frame)?);
+            }
+        };
+        Ok(self.socket.send_neighbor(&frame, permit)?)
+    }
+
+    /// Returns what the frames since the last call say.
+    pub(crate) fn receive_inputs(&mut self) -> anyhow::Result<Vec<Input>> {
+        let mut inputs = Vec::new();
+        self.receive(|frame| {
+            if let DecodedFrame::Input(input) = frame {
+                inputs.push(input);
+            }
+        })?;
+        Ok(inputs)
     }
 
     /// Returns the addresses that hosts have named as their own since the last call.
@@ -113,10 +143,10 @@ async fn observe(
         for vip in answers {
             probes.on_answer(now, interface.index, vip);
         }
-        probes.send_due(now, |vip, permit| {
+        probes.send_due(now, |vip, question| {
             // After the first answer, a second host may still answer.
             listen_until = listen_until.max(now + PROBE_INTERVAL);
-            interface.mac.is_some_and(|mac| socket.send_probe(vip, mac, permit).is_ok())
+            interface.mac.is_some_and(|mac| socket.ask(vip, mac, question).is_ok())
         });
         let wake_at = probes.next_timeout().unwrap_or(listen_until).min(deadline);
         if wake_at <= now {

@@ -28,6 +28,8 @@ pub struct EligibleService<'a> {
     pub common_nodes: BTreeMap<Vip, Arc<EligibleNodes>>,
     /// Its addresses that get no route to this node yet, because kube-proxy is not ready for them.
     pub waiting_vips: Vec<Vip>,
+    /// Its new addresses that get no route yet, because a host in their subnet may have them.
+    pub unconfirmed_vips: Vec<Vip>,
     /// Where it is announced.
     pub placement: Placement,
     /// Its VIP group, if there is an election and an interface for it.
@@ -89,6 +91,9 @@ impl EligibleService<'_> {
 
     /// Returns `true` if traffic to its address `vip` should reach this node.
     pub fn is_routed_here(&self, vip: Vip, state: &State, config: &Config) -> bool {
+        if self.unconfirmed_vips.contains(&vip) {
+            return false;
+        }
         if self.has_owner() {
             return self.fully_announced_group(state).is_some() || self.is_draining(state);
         }

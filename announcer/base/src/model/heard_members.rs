@@ -3,6 +3,7 @@
 use crate::model::hello::GroupId;
 use crate::model::interface::InterfaceName;
 use std::collections::{BTreeMap, BTreeSet};
+use types::address::MacAddress;
 use types::kubernetes::NodeName;
 
 /// Other nodes, each with the interfaces of this node on which its hellos arrive.
@@ -27,6 +28,8 @@ pub struct HeardMembers {
     pub confirmed_nodes: BTreeSet<NodeName>,
     /// Those of them that reach the API, and lack a BGP session that they need.
     pub nodes_without_session: BTreeSet<NodeName>,
+    /// The hardware addresses of `nodes`.
+    pub node_macs: BTreeSet<MacAddress>,
     /// Where `nodes` are heard. [`Self::merge`] sets it, because an election does not know the name of its interface.
     pub interfaces_by_node: HeardNodes,
     /// Enough members are heard that hellos decide about every group, whichever node fails.
@@ -57,6 +60,7 @@ impl HeardMembers {
             merged.owned_groups.extend(&heard.owned_groups);
             merged.service_candidates.extend(&heard.service_candidates);
             merged.nodes.extend(heard.nodes.iter().cloned());
+            merged.node_macs.extend(&heard.node_macs);
             merged.running_nodes.extend(heard.running_nodes.iter().cloned());
             merged.confirmed_nodes.extend(heard.confirmed_nodes.iter().cloned());
             merged.nodes_without_session.extend(heard.nodes_without_session.iter().cloned());

@@ -3,8 +3,8 @@
 //! Without the Services there is no election for them. Pods and kube-proxy go on serving, so each address stays until another
 //! host is heard with it. Nothing is announced.
 
-use crate::address_probes::{AddressProbes, ProbeOptions};
-use crate::model::arp_budget::{ArpBudget, Permit};
+use crate::address_probes::{AddressProbes, ProbeOptions, Question};
+use crate::model::arp_budget::ArpBudget;
 use crate::model::inherited_vips::InheritedVips;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -73,7 +73,7 @@ impl Inheritance {
     }
 
     /// Does what is due. `send` sends a probe, and returns whether it has left.
-    pub fn poll(&mut self, now: Time, send: impl FnMut(Vip, Permit) -> bool) {
+    pub fn poll(&mut self, now: Time, send: impl FnMut(Vip, Question) -> bool) {
         if self.ends_at.is_some_and(|at| now >= at) {
             self.vips.kept.clear();
             return;

@@ -111,3 +111,115 @@ fn answer_on_another_interface_does_not_count() {
     probes.on_answer(Time::START, INDEX + 1, vip(0));
     assert_eq!(probes.results(), ProbeResults::new());
 }
+
+const OWN: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 18, 1, 11));
+const GATEWAY: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 18, 1, 1));
+const GATEWAY_MAC: MacAddress = MacAddress::new([2, 0, 0, 0, 0, 1]);
+const HOST_MAC: MacAddress = MacAddress::new([2, 0, 0, 0, 0, 2]);
+
+/// Who answers for the one address that is probed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Neighbor {
+    Host,
+    Node,
+    ProxyRouter,
+    Switch,
+    /// Something replies to a ping of it.
+    Echo,
+}
+
+fn checks() -> AnswerChecks {
+    AnswerChecks { source: Some(OWN), gateways: vec![GATEWAY], ignores_nodes: true }
+}
+
+fn start_with(vip: Vip, checks: AnswerChecks) -> AddressProbes {
+    let mut probes = start(0, None);
+    probes.set_wanted_with_checks(Time::START, [(vip, INDEX, checks)]);
+    probes
+}
+
+fn answer(probes: &mut AddressProbes, now: Time, vip: Vip, question: &Question, who: Neighbor) {
+    let mac = match (question, who) {
+        (Question::Ping { .. }, Neighbor::Echo) => return probes.on_echo(now, INDEX, vip),
+        (Question::ToAll(_), Neighbor::ProxyRouter) => GATEWAY_MAC,
+        (Question::ToAll(_), Neighbor::Host | Neighbor::Node | Neighbor::Switch)
+        | (Question::ToNobody(_), Neighbor::Switch) => HOST_MAC,
+        _ => return,
+    };
+    let answer = Answer { ip: vip.ip(), mac, is_from_node: who == Neighbor::Node };
+    probes.on_unchecked_answer(now, INDEX, answer);
+}
+
+/// Returns the result at `end`, and the number of frames until then.
+fn run_beside(
+    probes: &mut AddressProbes,
+    end: Time,
+    neighbors: &[Neighbor],
+) -> (Option<bool>, usize) {
+    let mut count = 0;
+    while let Some(now) = probes.next_timeout().filter(|now| *now <= end) {
+        let mut sent = Vec::new();
+        probes.send_due(now, |vip, question| {
+            sent.push((vip, question));
+            true
+        });
+        count += sent.len();
+        for (vip, question) in sent {
+            if let Question::ForGateway { gateway, .. } = question {
+                let answer = Answer { ip: gateway, mac: GATEWAY_MAC, is_from_node: false };
+                probes.on_unchecked_answer(now, INDEX, answer);
+            }
+            for who in neighbors {
+                answer(probes, now, vip, &question, *who);
+            }
+        }
+    }
+    (probes.results().into_values().next(), count)
+}
+
+#[test]
+fn answer_of_a_proxy_counts_only_with_a_reply_to_a_ping() {
+    use Neighbor::{Echo, Host, Node, ProxyRouter, Switch};
+    let cases: [(&[Neighbor], bool); 8] = [
+        (&[], false),
+        (&[Host], true),
+        (&[Node], false),
+        (&[ProxyRouter], false),
+        (&[ProxyRouter, Echo], true),
+        (&[ProxyRouter, Host], true),
+        (&[Switch], false),
+        (&[Switch, Echo], true),
+    ];
+    for (neighbors, is_in_use) in cases {
+        let mut probes = start_with(vip(0), checks());
+        for end in [at(1_000), at(60_000)] {
+            assert_eq!(run_beside(&mut probes, end, neighbors).0, Some(is_in_use), "{neighbors:?}");
+        }
+        assert_eq!(run_beside(&mut probes, at(70_000), &[]).0, Some(false), "{neighbors:?}");
+    }
+}
+
+#[test]
+fn answer_counts_at_once_where_it_cannot_or_need_not_be_checked() {
+    let cases = [
+        (vip(0), AnswerChecks { source: None, ..checks() }),
+        (Vip::new(GATEWAY).unwrap(), checks()),
+    ];
+    for (vip, checks) in cases {
+        let mut probes = start_with(vip, checks);
+        assert_eq!(run_beside(&mut probes, at(1_000), &[Neighbor::ProxyRouter]), (Some(true), 1));
+    }
+}
+
+#[test]
+fn answer_of_a_node_counts_unless_nodes_are_ignored() {
+    let mut probes = start_with(vip(0), AnswerChecks { ignores_nodes: false, ..checks() });
+    assert_eq!(run_beside(&mut probes, at(1_000), &[Neighbor::Node]).0, Some(true));
+}
+
+#[test]
+fn host_that_was_checked_once_costs_one_probe_each_time() {
+    let mut probes = start_with(vip(0), checks());
+    run_beside(&mut probes, at(1_000), &[Neighbor::Host]);
+    assert_eq!(run_beside(&mut probes, at(31_000), &[Neighbor::Host]), (Some(true), 10));
+}

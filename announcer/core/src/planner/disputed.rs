@@ -5,7 +5,7 @@ use crate::model::eligible_service::EligibleService;
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::ServiceWarning;
 use crate::model::state::State;
-use crate::model::state::ownership::WantedProbes;
+use crate::model::state::ownership::{AnswerChecks, WantedProbe, WantedProbes};
 use types::address::Vip;
 use types::kubernetes::Service;
 use types::ready::Ready;
@@ -36,8 +36,10 @@ pub(super) fn wanted_probes(
     resolver: &InterfaceResolver<'_>,
     state: &State,
 ) -> WantedProbes {
-    let with_interface =
-        |vip| Some((vip, resolver.interface(&eligible.placement.group.0).ok()?.clone()));
+    let with_interface = |vip| {
+        let interface = resolver.interface(&eligible.placement.group.0).ok()?.clone();
+        Some((vip, WantedProbe { interface, checks: AnswerChecks::default() }))
+    };
     suspected_vips(eligible, state).filter_map(with_interface).collect()
 }
 

@@ -9,14 +9,15 @@ use crate::planner::ownerless::has_stopped;
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::service_status::is_fully_announced;
 use crate::planner::service_warnings::{
-    ignored_request_warnings, missing_right_warning, not_announced_warning,
+    conflict_warning, ignored_request_warnings, missing_right_warning, not_announced_warning,
 };
 use crate::planner::state::PlannerState;
 use crate::planner::subnet_warnings::subnet_warnings;
+use crate::planner::unannounced::occupied_routed_vip;
 use crate::planner::{StatusUpdate, disputed};
 use std::collections::BTreeMap;
 use types::kubernetes::{NodeName, Service, ServiceKey};
-use types::ready::{Problem, Ready, occupied_message};
+use types::ready::Ready;
 use types::reason::{Impact, Reason};
 
 /// The condition that a Service should have.
@@ -98,22 +99,20 @@ impl Evidence<'_> {
             .group
             .as_ref()
             .and_then(|(interface, id)| state.ownership.owned_group(interface, *id));
-        if let Some(owned) = owned
-            && let Some(vip) = eligible
-                .vips()
-                .find(|vip| state.ownership.has_conflict(*vip) && !owned.vips.contains(vip))
-        {
-            let message = format!("{}, or remove it from that host", occupied_message(vip));
-            let message = state.cluster.pools.with_command(&message, eligible.service);
-            let problem = Problem::new(Reason::AddressConflict, &message);
-            return Some(Verdict::immediate(Ready::NotAnnounced(Box::new(problem))));
+        let found_by_election = owned.and_then(|owned| {
+            let mut vips = eligible.vips();
+            vips.find(|vip| state.ownership.has_conflict(*vip) && !owned.vips.contains(vip))
+        });
+        if let Some(vip) = found_by_election.or_else(|| occupied_routed_vip(eligible, state)) {
+            return Some(Verdict::not_announced(&conflict_warning(eligible.service, vip, state)));
         }
         if let Some(warning) = self.reported_obstacle(eligible.service) {
             return Some(Verdict::not_announced(warning));
         }
         let is_responsible =
             if eligible.has_owner() { owned.is_some() } else { self.owns_default_group };
-        if !is_responsible {
+        // Until the probes have ended, the condition may be right about a conflict.
+        if !is_responsible || !eligible.unconfirmed_vips.is_empty() {
             return None;
         }
         if let Some(warning) = self.all.features.missing_route(eligible, state, self.config) {

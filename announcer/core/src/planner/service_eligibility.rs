@@ -17,7 +17,7 @@ use crate::planner::candidates::{self, CandidateFinder};
 use crate::planner::sharing::{self, Requester};
 use crate::planner::state::PlannerState;
 use crate::planner::subnet_choice::SubnetChooser;
-use crate::planner::{proxy_wait, router_anycast, shared_routes};
+use crate::planner::{proxy_wait, router_anycast, shared_routes, unannounced};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::kubernetes::{NodeHealth, NodeName, Service, ServiceKey, TrafficPolicy};
@@ -99,6 +99,7 @@ pub(super) fn classify_services<'a>(
                     candidates: None,
                     common_nodes: BTreeMap::new(),
                     waiting_vips: Vec::new(),
+                    unconfirmed_vips: Vec::new(),
                     placement,
                     group: None,
                     contribution,
@@ -114,6 +115,7 @@ pub(super) fn classify_services<'a>(
         shared_routes::set_common_nodes(&mut classified.announced, resolver, state, config);
     candidates::restrict_routes(&mut classified.announced);
     proxy_wait::set_waiting_vips(&mut classified.announced, state, config);
+    unannounced::set_unconfirmed_vips(&mut classified, resolver, all, config);
     classified
 }
 

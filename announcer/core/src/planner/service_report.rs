@@ -18,6 +18,7 @@ use types::kubernetes::{Node, NodeName, Role, Service, ServiceKey};
 use types::node_status::candidates::CandidatesStatus;
 use types::node_status::problem::{NodeProblem, ServiceCause};
 use types::node_status::{MAX_ROUTED_NODES, RoutedAddressStatus, RoutedNodeStatus, ServiceStatus};
+use types::ready::{Ready, occupied_cause};
 
 /// Returns all Services of type LoadBalancer that the watch delivers.
 pub(super) fn service_report(all: &PlannerState, config: &Config) -> ServiceReport {
@@ -99,7 +100,7 @@ fn routed_addresses(all: &PlannerState, config: &Config) -> Vec<RoutedAddressSta
     let classified =
         service_eligibility::classify_services(state.cluster.services(), &resolver, all, config);
     for eligible in classified.announced.iter().filter(|eligible| eligible.is_ecmp()) {
-        for vip in eligible.vips() {
+        for vip in eligible.vips().filter(|vip| !eligible.unconfirmed_vips.contains(vip)) {
             let (services, nodes) = by_vip.entry(vip).or_default();
             services.push(&eligible.service.key);
             if eligible.own_vips().any(|own| own == vip) {
@@ -202,6 +203,14 @@ fn not_announced_reasons<'a>(
         // Only what is certain: `doctor` makes this report without hearing any node.
         if let Some(why) = no_candidate_reason(eligible, |_| false, state, config) {
             reasons.insert(&eligible.service.key, (ServiceCause::NoCandidate, without_remedy(why)));
+        }
+        // Only one node probes, so the others go by the condition.
+        if let Some(vip) = eligible.service.ready().and_then(Ready::occupied_address)
+            && eligible.unconfirmed_vips.contains(&vip)
+        {
+            let remedy = "use another address, or remove it from that host";
+            let problem = NodeProblem::not_announced(occupied_cause(vip), remedy);
+            reasons.insert(&eligible.service.key, (ServiceCause::AddressTaken, problem));
         }
         if let Some(pool) = &eligible.announcement().pool
             && !eligible.announcement().is_announced()

@@ -9,7 +9,7 @@ use crate::model::state::State;
 use crate::model::state::ownership::WantedProbes;
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::state::PlannerState;
-use crate::planner::unannounced::ProbeRule;
+use crate::planner::unannounced::{ProbeRule, is_routed_without_probe, occupied_routed_vip};
 use crate::planner::{
     StatusUpdate, VipHost, disputed, leftovers, outside_pools, ownerless, vips_of_nodes,
 };
@@ -32,7 +32,7 @@ pub(super) fn status_updates(
         probes.extend(disputed::wanted_probes(eligible, resolver, state));
     }
     let rule = ProbeRule::new(classified, resolver, planner_state);
-    let mut after_probes = |eligible: &EligibleService<'_>| {
+    let after_probes = |eligible: &EligibleService<'_>, probes: &mut WantedProbes| {
         if rule.is_left_to_other_segment(eligible, config) {
             return None;
         }
@@ -56,8 +56,11 @@ pub(super) fn status_updates(
     );
     for eligible in &classified.announced {
         let update = if !eligible.has_owner() {
-            owns_default_group.then(|| full_status(eligible))
+            owns_default_group.then(|| after_probes(eligible, &mut probes)).flatten()
         } else if let Some(vip_host) = vip_host_update_if_owner(eligible, state, config) {
+            if is_routed_without_probe(eligible.announcement()) {
+                probes.extend(rule.wanted_probes(eligible));
+            }
             owner_update(eligible, vip_host, state)
         } else {
             // An owner that has found a conflict leaves its name and no address.
@@ -69,13 +72,13 @@ pub(super) fn status_updates(
             let is_ownerless = reason.is_some_and(|reason| {
                 reason.is_some() || by_group.contains_key(&eligible.placement.group)
             });
-            is_ownerless.then(|| after_probes(eligible)).flatten()
+            is_ownerless.then(|| after_probes(eligible, &mut probes)).flatten()
         };
         add(eligible.service, update);
     }
     if owns_default_group {
         for eligible in &classified.without_endpoints {
-            add(eligible.service, after_probes(eligible));
+            add(eligible.service, after_probes(eligible, &mut probes));
         }
         for (service, reason) in &classified.not_announced {
             let is_empty = empties_status(service, reason, config);
@@ -197,6 +200,7 @@ pub(super) fn is_fully_announced(eligible: &EligibleService<'_>, state: &State) 
     };
     (!eligible.announcement().layer2 || eligible.vips().all(is_done))
         && !eligible.contribution.is_unreachable
+        && eligible.unconfirmed_vips.is_empty()
 }
 
 /// Returns the update by the owner: as soon as all addresses are announced, or one turns out to be unusable.
@@ -210,7 +214,10 @@ fn owner_update(
     if is_fully_announced(eligible, state) {
         return Some(StatusUpdate { vip_host, ..full_status(eligible) });
     }
-    let has_conflict = |vip| state.ownership.has_conflict(vip) && !owned.contains(&vip);
+    let has_conflict = |vip| {
+        (state.ownership.has_conflict(vip) && !owned.contains(&vip))
+            || occupied_routed_vip(eligible, state) == Some(vip)
+    };
     let is_unusable = |vip| has_conflict(vip) || eligible.contribution.unusable_vips.contains(&vip);
     let update = kept_status(eligible, |vip| !is_unusable(vip));
     let vip_host = vip_host.filter(|_| eligible.vips().any(has_conflict));

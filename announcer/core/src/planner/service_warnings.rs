@@ -14,9 +14,10 @@ use crate::planner::groups::requested_lease;
 use crate::planner::service_eligibility::{ClassifiedServices, eligible_nodes};
 use crate::planner::state::PlannerState;
 use crate::planner::subnet_warnings::{missing_subnet_warning, subnet_warnings};
-use crate::planner::unannounced::ProbeRule;
+use crate::planner::unannounced::{ProbeRule, occupied_routed_vip};
 use crate::planner::{disputed, ownerless};
 use crate::port_filter;
+use types::address::Vip;
 use types::annotations::{LOADBALANCER_IPS, SERVICE_INTERFACE};
 use types::kubernetes::Service;
 use types::message_formats::NO_ADDRESS_PREFIX;
@@ -50,6 +51,7 @@ pub(super) fn warnings(
         for eligible in classified.announced.iter().chain(&classified.without_endpoints) {
             let in_use = probe_rule
                 .address_in_use(eligible)
+                .filter(|_| occupied_routed_vip(eligible, state).is_none())
                 .map(|vip| {
                     state.cluster.pools.with_command(&occupied_message(vip), eligible.service)
                 })
@@ -116,6 +118,8 @@ pub(super) fn warnings(
         let warnings = [
             unreachable.map(ServiceWarning::NotAnnounced),
             disputed::warning(eligible, state),
+            occupied_routed_vip(eligible, state)
+                .map(|vip| conflict_warning(eligible.service, vip, state)),
             missing_right_warning(eligible.service, state).filter(|_| is_responsible),
             missing_pod_on_owner(eligible, state)
                 .filter(|_| is_responsible)
@@ -131,6 +135,13 @@ pub(super) fn warnings(
         add(eligible.service, &mut eligible.contribution.local_warnings.iter().cloned());
     }
     all
+}
+
+/// Returns the warning about a new address that another host has, by which the cloud provider replaces it.
+pub(super) fn conflict_warning(service: &Service, vip: Vip, state: &State) -> ServiceWarning {
+    let message = format!("{}, or remove it from that host", occupied_message(vip));
+    let message = state.cluster.pools.with_command(&message, service);
+    ServiceWarning::OfFeature { reason: Reason::AddressConflict, message }
 }
 
 /// Returns the warning about a Service that has no address, or may not have it.

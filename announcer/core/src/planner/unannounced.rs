@@ -1,18 +1,54 @@
-//! Addresses that go into the status of a Service although no node announces them. No owner has probed them, and kube-proxy
-//! would take the traffic for a host that has one. So the node that writes the status probes them first.
+//! New addresses that no election probes: those without an owner, and those that only routes lead to. kube-proxy, or the route,
+//! would take the traffic for a host that has one. So the node that writes the status probes them first, and the routes wait.
 
 use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
+use crate::model::interface::Interface;
 use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::state::State;
-use crate::model::state::ownership::WantedProbes;
+use crate::model::state::ownership::{AnswerChecks, WantedProbe, WantedProbes};
 use crate::model::subnets::SubnetScope;
 use crate::planner::features::Features;
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::state::PlannerState;
 use std::collections::BTreeSet;
-use types::address::Vip;
+use types::address::{Family, Vip};
+
+/// Returns whether routes would lead to such addresses although no election has probed them. The network of a cloud answers for
+/// every address, and its API refuses one that is in use.
+pub(super) const fn is_routed_without_probe(announcement: &Announcement) -> bool {
+    announcement.has_routes() && !announcement.layer2 && !announcement.cloud
+}
+
+const fn needs_probes(announcement: &Announcement) -> bool {
+    announcement.layer2 || is_routed_without_probe(announcement)
+}
+
+/// Sets [`EligibleService::unconfirmed_vips`]. One node probes, and the others learn from the status that an address is free.
+pub(super) fn set_unconfirmed_vips(
+    classified: &mut ClassifiedServices<'_>,
+    resolver: &InterfaceResolver<'_>,
+    all: &PlannerState,
+    config: &Config,
+) {
+    // Without the status, nothing shows that a Service has had the address for years.
+    if !config.update_status {
+        return;
+    }
+    let rule = ProbeRule::new(classified, resolver, all);
+    for eligible in &mut classified.announced {
+        if is_routed_without_probe(eligible.announcement()) {
+            eligible.unconfirmed_vips = rule.unconfirmed_vips(eligible);
+        }
+    }
+}
+
+/// Returns a new routed address of `eligible` for which this node has found another host to answer.
+pub(super) fn occupied_routed_vip(eligible: &EligibleService<'_>, state: &State) -> Option<Vip> {
+    let mut unconfirmed = eligible.unconfirmed_vips.iter().copied();
+    unconfirmed.find(|vip| state.ownership.probe_result(*vip) == Some(true))
+}
 
 /// Decides which addresses need a probe.
 pub(super) struct ProbeRule<'a> {
@@ -39,18 +75,61 @@ impl<'a> ProbeRule<'a> {
 
     /// Returns the addresses of `eligible` that need a probe.
     pub(super) fn wanted_probes(&self, eligible: &EligibleService<'_>) -> WantedProbes {
-        if !eligible.announcement().layer2 {
-            return WantedProbes::new();
+        let mut wanted = WantedProbes::new();
+        if !needs_probes(eligible.announcement()) {
+            return wanted;
         }
-        let new = eligible.vips().filter(|vip| !self.reported.contains(vip));
-        let is_leased = |vip: &Vip| self.features.is_leased(&eligible.service.key, *vip);
-        let probe = |vip| {
-            let interface =
-                self.resolver.interface_of_subnet(vip).filter(|interface| interface.carrier)?;
-            (!self.state.ownership.is_announced(&interface.name, vip))
-                .then(|| (vip, interface.clone()))
-        };
-        new.filter(|vip| !is_leased(vip)).filter_map(probe).collect()
+        for vip in self.new_vips(eligible) {
+            let Some(interface) = self.resolver.interface_of_subnet(vip) else { continue };
+            if interface.carrier && !self.state.ownership.is_announced(&interface.name, vip) {
+                let checks = self.answer_checks(eligible, vip, interface);
+                wanted.insert(vip, WantedProbe { interface: interface.clone(), checks });
+            }
+        }
+        wanted
+    }
+
+    /// Returns the addresses of `eligible` that are in no status. A DHCP client has probed those that it has leased.
+    fn new_vips(&self, eligible: &EligibleService<'_>) -> Vec<Vip> {
+        let is_leased = |vip: Vip| self.features.is_leased(&eligible.service.key, vip);
+        eligible.vips().filter(|vip| !self.reported.contains(vip) && !is_leased(*vip)).collect()
+    }
+
+    fn answer_checks(
+        &self,
+        eligible: &EligibleService<'_>,
+        vip: Vip,
+        interface: &Interface,
+    ) -> AnswerChecks {
+        let network = &self.state.network;
+        let source = network.other_addresses().iter().find(|address| {
+            address.interface == interface.name
+                && address.subnet().is_some_and(|subnet| subnet.contains(&vip.ip()))
+        });
+        let mut gateways = Vec::from_iter(network.gateways(&interface.name));
+        gateways.retain(|gateway| Family::of(*gateway) == vip.family());
+        AnswerChecks {
+            source: source.map(|address| address.ip),
+            gateways,
+            // Nodes answer for a routed address that kube-proxy's mode ipvs or `bgp_attach_ip_to_interface` has given them.
+            ignores_nodes: !eligible.announcement().layer2,
+        }
+    }
+
+    /// Returns the new addresses of `eligible` that are in a subnet of the nodes, and that this node has not found to be free.
+    fn unconfirmed_vips(&self, eligible: &EligibleService<'_>) -> Vec<Vip> {
+        let wanted = self.wanted_probes(eligible);
+        let mut vips = self.new_vips(eligible);
+        vips.retain(|vip| {
+            if wanted.contains_key(vip) {
+                return self.state.ownership.probe_result(*vip) != Some(false);
+            }
+            // Another segment probes it. An owner must not wait for that, because only it writes the status.
+            !eligible.has_owner()
+                && !self.resolver.is_on_link(vip.ip())
+                && self.state.cluster.subnets.contains(*vip)
+        });
+        vips
     }
 
     /// Returns whether the owner of the default group on another segment writes the status of `eligible`. Only that one can
@@ -63,7 +142,7 @@ impl<'a> ProbeRule<'a> {
         // Otherwise the default group has one owner in the whole cluster.
         let has_owner_per_segment = config.hellos && Announcement::by_settings(config).layer2;
         if !has_owner_per_segment
-            || !eligible.announcement().layer2
+            || !needs_probes(eligible.announcement())
             || self.state.cluster.subnets.is_empty()
         {
             return false;

@@ -59,7 +59,7 @@ const MEMBER_RELEASE_GRACE: Duration = Duration::from_secs(1);
 /// Time between two pings, or two probes to nobody. The host, or a router before it, may have to find a hardware address first.
 const PING_SPACING: Duration = Duration::from_millis(100);
 /// A locally administered hardware address that no host has. Only a switch answers a probe that is sent to it.
-pub(super) const NOBODY: MacAddress = MacAddress::new([0x02, b'k', b'v', b'i', b'p', 0xff]);
+pub const NOBODY: MacAddress = MacAddress::new([0x02, b'k', b'v', b'i', b'p', 0xff]);
 
 impl HelloElection {
     /// Returns how long the kernel of a former owner may still answer. A process that runs removes its addresses at once, so

@@ -62,6 +62,7 @@ impl HelloElection {
             nodes_without_session: without_session
                 .map(|member| member.sender.node.clone())
                 .collect(),
+            node_macs: announcers().flat_map(|member| &member.macs).copied().collect(),
             interfaces_by_node: HeardNodes::new(),
             owned_groups: named.map(|(id, _)| *id).filter(is_owner_heard).collect(),
             service_candidates: service_candidates.collect(),

@@ -5,14 +5,35 @@ use crate::model::hello::GroupId;
 use crate::model::interface::{Interface, InterfaceName};
 use crate::model::vip_groups::{OwnedGroup, Ownership, OwnershipByInterface, VipGroups};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use types::address::Vip;
 use types::kubernetes::{NodeName, Role};
 
-/// Addresses to probe by ARP or NDP, with the interface of their subnet.
-pub type WantedProbes = BTreeMap<Vip, Interface>;
+/// Addresses to probe by ARP or NDP.
+pub type WantedProbes = BTreeMap<Vip, WantedProbe>;
 /// For those of them that were probed: whether a host answers.
 pub type ProbeResults = BTreeMap<Vip, bool>;
+
+/// How an address is probed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WantedProbe {
+    /// The interface of its subnet.
+    pub interface: Interface,
+    /// Which answers count.
+    pub checks: AnswerChecks,
+}
+
+/// What tells the answer of another host from other answers. By default every answer counts.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct AnswerChecks {
+    /// An address of this node in the subnet. Without one it cannot ping, so the answer of a proxy counts, too.
+    pub source: Option<IpAddr>,
+    /// The gateways on the interface, in the family of the address. They may answer by proxy.
+    pub gateways: Vec<IpAddr>,
+    /// The answers of nodes of this cluster do not count.
+    pub ignores_nodes: bool,
+}
 
 /// A change of what this node owns, or knows of other hosts with its addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]

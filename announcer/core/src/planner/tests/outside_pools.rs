@@ -3,6 +3,7 @@
 use super::bgp::config_for_all_nodes;
 use super::one_service::{Fixture, installed, owned};
 use super::*;
+use crate::model::state::ownership::OwnershipEvent;
 use types::kubernetes::Ingress;
 use types::status_conditions::AddressFinding;
 
@@ -68,7 +69,12 @@ fn fixed_address_and_one_that_is_in_the_status_already_get_none() {
 fn finding_stays_until_a_pool_has_the_address_or_the_service_has_another() {
     let ends: [fn(&mut Fixture); 3] = [
         |fixture| fixture.input([pool(FOREIGN)]),
-        |fixture| fixture.edit(|web| web.loadbalancer_ips = Some("192.0.2.100".to_owned())),
+        |fixture| {
+            fixture.edit(|web| web.loadbalancer_ips = Some("192.0.2.100".to_owned()));
+            // It is in the subnet of the node, so the status waits for its probes.
+            let results = [("192.0.2.100".parse().unwrap(), false)].into();
+            fixture.input([Event::Ownership(OwnershipEvent::AddressesProbed(results))]);
+        },
         |fixture| fixture.edit(|web| web.kind = ServiceType::Other),
     ];
     for (number, end) in ends.into_iter().enumerate() {

@@ -5,6 +5,7 @@ use super::one_service::{Fixture, eth0, installed, owned};
 use super::*;
 use crate::bgp::route_delivery::{Delivery, SessionResult};
 use crate::model::bgp_peer::PeerName;
+use crate::model::config::OwnershipMode;
 use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress};
 use crate::model::state::ownership::OwnershipEvent;
@@ -76,6 +77,30 @@ fn it_is_not_true_before_the_address_is_announced() {
     fixture.input([Event::Ownership(OwnershipEvent::AddressConflictConfirmed(vip))]);
     assert_eq!((fixture.run(60), fixture.condition()), (1, Some((false, "AddressConflict"))));
     assert_eq!(fixture.web.ready().unwrap().occupied_address(), Some(vip));
+}
+
+#[test]
+fn routed_address_of_another_host_is_a_conflict_until_that_host_has_gone() {
+    let vip = VIP.parse().unwrap();
+    let probed =
+        |is_in_use| Event::Ownership(OwnershipEvent::AddressesProbed([(vip, is_in_use)].into()));
+    for ownership_mode in [OwnershipMode::AllNodes, OwnershipMode::Single] {
+        let config = Config { ownership_mode, ..config_for_all_nodes() };
+        let mut fixture = Fixture::new(config, service("web", VIP));
+        fixture.input([endpoint(&fixture.web.clone()), owned(1, &[]), session(None)]);
+        assert_eq!(fixture.run(60), 0);
+
+        fixture.input([probed(true)]);
+        assert_eq!((fixture.run(1), fixture.condition()), (1, Some((false, "AddressConflict"))));
+        assert_eq!(fixture.web.ready().unwrap().occupied_address(), Some(vip));
+        assert_eq!((fixture.run(60), fixture.web.ingress.len()), (0, 0));
+        let report = fixture.planner.service_report();
+        assert!(!report.services[0].announced && report.routed.is_empty(), "{report:?}");
+
+        fixture.input([probed(false)]);
+        assert_eq!((fixture.run(60), fixture.condition()), (1, Some((true, ""))));
+        assert!(fixture.web.has_in_status(vip));
+    }
 }
 
 #[test]
