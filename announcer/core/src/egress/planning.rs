@@ -192,8 +192,9 @@ fn plan_address(
     let node = &config.node;
     let (interface, group) = oldest.group.clone()?;
     let owned = state.ownership.owned_group(&interface, group);
-    let is_owner =
-        owned.is_some_and(|owned| !oldest.announcement().layer2 || owned.vips.contains(&vip));
+    // Pods must not connect from an address that another host may have.
+    let is_owner = !oldest.unconfirmed_vips.contains(&vip)
+        && owned.is_some_and(|owned| !oldest.announcement().layer2 || owned.vips.contains(&vip));
     let pods = pods_by_node(vip.family(), users, state);
     let mut answers = AnswerPlan {
         interface,
