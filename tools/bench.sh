@@ -29,6 +29,7 @@ plugin          programs,kubernetes                   kubectl vip status with as
 allocator       programs,kubernetes,valgrind          the cloud provider with 10,000 Services, and one allocation
 named-pools     programs,kubernetes                   10,000 Services with 200 named pools, beside one pool
 packets         programs,kubernetes                   the time that our tables add to each packet
+port-filter     programs,kubernetes                   the time that the port filter adds to a new connection
 pool-edit       programs,kubernetes                   from a larger pool to the address of a waiting Service
 pool-failover   programs,kubernetes                   failover in a pool that selects its nodes, beside failover outside one
 bgp             programs,kubernetes,servers           routes advertised and withdrawn, beside GoBGP

@@ -23,6 +23,7 @@ mod many_owners;
 mod many_services;
 mod members;
 mod named_pools;
+mod new_connections;
 mod packets;
 mod peers;
 mod plugin;
@@ -84,6 +85,7 @@ async fn measure(part: &str, report: &mut Report) -> Result<()> {
         switches::GUEST_PART => switches::measure_in_guest().await,
         "cloud" => cloud::measure(report).await,
         "named-pools" => named_pools::measure(report).await,
+        "port-filter" => new_connections::measure(report).await,
         "packets" => packets::measure(report).await,
         "pool-edit" => pool_edit::measure(report).await,
         "pool-failover" => pool_failover::measure(report).await,
