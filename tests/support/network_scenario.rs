@@ -1,5 +1,5 @@
-//! What has to work with every proxy, network plugin and version of Kubernetes: an address from the pool, TCP and UDP through it, kept
-//! connections, a DHCP lease, and a pulled cable.
+//! What has to work with every proxy, network plugin and version of Kubernetes: an address from the pool, TCP and UDP through it, a closed
+//! port, kept connections, a DHCP lease, and a pulled cable.
 #![allow(clippy::print_stdout, reason = "the measured gaps belong in the output of the test")]
 
 use crate::cluster::service::{ECHO, NewService, TestService};
@@ -7,14 +7,14 @@ use crate::cluster::{LATER, SYSTEM, wait};
 use crate::dhcp_servers::DhcpServer;
 use crate::e2e_hosts::CLIENT;
 use crate::lan::Lan;
-use crate::lan::netns_socket::on_host;
+use crate::lan::netns_socket::{self, on_host};
 use crate::segment::echo_clients::{EchoClients, connect};
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::{ConfigMap, Node, Service};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client};
 use serde_json::json;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
@@ -22,6 +22,7 @@ use types::annotations::{LOADBALANCER_IPS, VIP_HOST};
 
 /// Port on which `probe serve` has to be the endpoint of the Services.
 pub const BACKEND_PORT: u16 = 8082;
+const KUBELET_PORT: u16 = 10_250;
 /// Names of the Services.
 pub const SERVICES: [&str; 2] = ["pooled", "leased"];
 
@@ -53,6 +54,7 @@ impl NetworkScenario<'_> {
             .await?;
         let (service, addresses) = self.expose(NewService::called(pooled)).await?;
         self.reach(&addresses, "the main job").await?;
+        self.await_closed_port(&addresses).await?;
 
         let owner = next_owner(&service, "n1").await?;
         let mut clients = EchoClients::default();
@@ -61,6 +63,7 @@ impl NetworkScenario<'_> {
         let next = next_owner(&service, &owner).await?;
         self.await_removal(&owner, &addresses).await?;
         self.reach(&addresses, "a cordon").await?;
+        self.await_closed_port(&addresses).await?;
         if self.keeps_connections {
             clients.ensure_kept("a cordon").await?;
             println!("passed: kept connections");
@@ -121,6 +124,22 @@ impl NetworkScenario<'_> {
                 .context("it has them")
         })
         .await
+    }
+
+    /// Waits until the port of the kubelet is silent on each address. Without the port filter it would accept or refuse.
+    async fn await_closed_port(&self, addresses: &[IpAddr]) -> Result<()> {
+        for address in addresses.iter().copied() {
+            let kubelet = SocketAddr::new(address, KUBELET_PORT);
+            wait::answer(&format!("silence at {kubelet}"), LATER, || async {
+                let attempt = netns_socket::connect(self.lan, CLIENT, kubelet);
+                let answer = timeout(Duration::from_secs(1), attempt).await;
+                ensure!(answer.is_err(), "{answer:?}");
+                Ok(())
+            })
+            .await?;
+        }
+        println!("passed: a closed port, {addresses:?}");
+        Ok(())
     }
 
     /// Waits until the backend answers the client on each address, by TCP and by UDP.

@@ -2,12 +2,18 @@
 
 use anyhow::{Result, ensure};
 use serde_json::Value;
+use std::net::SocketAddr;
+use std::time::Duration;
 use tests::cluster::{Cluster, LATER, wait};
 use tests::documents::commands;
+use tests::e2e_hosts::CLIENT;
 use tests::failover::e2e::ClusterScenario;
+use tests::lan::netns_socket;
 use tests::local::kubectl_with_plugin;
 use tests::process::{Running, kubectl, output, run};
 use tokio::process::Command;
+use tokio::time::timeout;
+use types::annotations::IGNORE_SERVICE_SECURITY;
 
 const POOL: &str = "198.18.0.146/32,fd98:18::1146/128";
 
@@ -40,6 +46,28 @@ async fn await_whole_chain(cluster: &Cluster, scene: &ClusterScenario) -> Result
 
 async fn await_line(drill: &mut Running, words: &str) -> Result<()> {
     drill.line(0, |line| line.contains(words).then_some(()), words, LATER).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn kubelet_is_closed_at_the_address_of_a_service_and_explain_says_why() -> Result<()> {
+    let cluster = Cluster::ready().await?;
+    let scene = ClusterScenario::set(&cluster, "plugin-ports", POOL).await?;
+    let owner = await_whole_chain(&cluster, &scene).await?;
+    let kubelet: SocketAddr = "198.18.0.146:10250".parse()?;
+    let connect =
+        || timeout(Duration::from_secs(1), netns_socket::connect(&cluster.bed, CLIENT, kubelet));
+    ensure!(connect().await.is_err(), "the kubelet answers");
+    wait::answer("the port filter in the explanation", LATER, || async {
+        let text = output(plugin(&scene, "explain web")?).await?;
+        let names_filter = text.contains(&format!("the port filter on {owner} has dropped"));
+        ensure!(names_filter && text.contains(IGNORE_SERVICE_SECURITY), "{text}");
+        Ok(())
+    })
+    .await?;
+
+    let annotation = format!("{IGNORE_SERVICE_SECURITY}=true");
+    output(kubectl(&["-n", &scene.workspace.name, "annotate", "service/web", &annotation])).await?;
+    wait::answer("the kubelet", LATER, || async { connect().await?.map(drop) }).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
