@@ -18,6 +18,7 @@ use announcer::forwarding::ForwardingMetrics;
 use announcer::leases::LeaseMetrics;
 use announcer::lost_nodes::metrics::LostNodeMetrics;
 use announcer::net::link_monitor::LinkMonitorMetrics;
+use announcer::port_filter::{self, report::PortFilterReport};
 use announcer::raft::RaftMetrics;
 use announcer::reload::ReloadMetrics;
 use announcer::vip::manager::VipMetrics;
@@ -37,7 +38,7 @@ use std::time::Duration;
 use types::bgp::AsNumber;
 use types::bgp::peer_options::PeerOptions;
 use types::kubernetes::{NodeName, ObjectKey, ServiceKey};
-use types::node_status::features::{EgressAddressStatus, EgressStatus};
+use types::node_status::features::{DroppedPackets, EgressAddressStatus, EgressStatus};
 use types::placement::known_pools::KnownPools;
 use types::state_machine::Time;
 
@@ -62,6 +63,13 @@ fn documentation_has_every_metric() {
     let daemon_config =
         config::parse_config(&["--arp".to_owned(), "--services".to_owned()], &env).unwrap();
     let mut daemon = Daemon::new("n1");
+    let dropped = DroppedPackets {
+        address: [192, 0, 2, 7].into(),
+        to_closed_ports: 1,
+        outside_source_ranges: 0,
+    };
+    let report = PortFilterReport { error: None, dropped: vec![dropped] };
+    port_filter::report::register(&mut daemon).send_replace(report);
     let registry = daemon.registry();
     role_metrics::register(registry, &daemon_config);
     let links = LinkMonitorMetrics::register(registry);

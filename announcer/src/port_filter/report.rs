@@ -29,7 +29,7 @@ pub struct PortFilterReport {
 }
 
 /// Registers the metric and the part of the status. Returns where the filter reports.
-pub(crate) fn register(daemon: &mut Daemon) -> watch::Sender<PortFilterReport> {
+pub fn register(daemon: &mut Daemon) -> watch::Sender<PortFilterReport> {
     let (report_tx, report_rx) = watch::channel(PortFilterReport::default());
     daemon.registry().register_collector(Box::new(DropMetrics(report_rx.clone())));
     daemon.add_status_part(move |status| {
