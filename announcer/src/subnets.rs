@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::daemon::Daemon;
 use crate::k8s::lease_owner::LeaseOwner;
 use announcer_core::model::state::cluster::ClusterEvent;
-use announcer_core::model::subnets::{KnownSubnets, NodeSubnets};
+use announcer_core::model::subnets::{KnownSubnets, NodeSubnets, Probers};
 use announcer_core::planner::state::Event;
 use announcer_core::subnets::planning::{MAX_SUBNETS, SubnetPlan, plan_subnets};
 use announcer_core::subnets::{SubnetLease, SubnetLeases};
@@ -99,6 +99,9 @@ impl SubnetTask {
             if let Some(known) = leases.known_subnets(&own) {
                 list_deadline = None;
                 self.report(known).await;
+            } else if own.is_for_probes && list_deadline.is_some() {
+                // No VIP group depends on the subnets, so routes need not wait for the list.
+                self.report(KnownSubnets::default().with_probers(Probers::Unknown)).await;
             }
             let next_write = leases.next_write(&own).map(|time| self.clock.instant(time));
             tokio::select! {
@@ -110,8 +113,7 @@ impl SubnetTask {
                 }
                 Ok(()) = plan_rx.changed() => {}
                 () = sleep_until(next_write) => {
-                    self.publish(&own.published).await;
-                    leases.on_write(self.clock.now());
+                    self.publish(&own.published, &mut leases).await;
                 }
                 () = sleep_until(list_deadline) => {
                     list_deadline = None;
@@ -150,9 +152,14 @@ impl SubnetTask {
         let _ = self.events_tx.send(Event::Cluster(ClusterEvent::SubnetsChanged(known))).await;
     }
 
-    async fn publish(&mut self, subnets: &NodeSubnets) {
+    async fn publish(&mut self, subnets: &NodeSubnets, leases: &mut SubnetLeases) {
         let name = format!("{}{}", self.name_prefix, self.node);
-        let error = self.write(&name, subnets).await.err().map(|error| explain(&*error));
+        let error = self.write(&name, subnets).await.err();
+        leases.on_write(self.clock.now());
+        if error.as_ref().is_none_or(is_forbidden) {
+            leases.on_write_answered();
+        }
+        let error = error.map(|error| explain(&*error));
         for error in self.write_errors.update(error) {
             tracing::warn!(lease = %name, %error, "failed to publish the subnets of this node, trying again");
         }
@@ -177,6 +184,10 @@ impl SubnetTask {
         }
         Ok(())
     }
+}
+
+fn is_forbidden(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref::<kube::Error>(), Some(kube::Error::Api(status)) if status.code == 403)
 }
 
 async fn watch_leases(api: Api<Lease>, updates_tx: mpsc::Sender<Update>) {
@@ -220,29 +231,54 @@ mod tests {
     use shared::testing::mock_client;
     use std::collections::BTreeSet;
 
+    fn start_exchange(
+        client: kube::Client,
+        is_for_probes: bool,
+    ) -> (mpsc::Receiver<Event>, AbortOnDrop<()>) {
+        let (events_tx, events_rx) = mpsc::channel(8);
+        let task = SubnetTask {
+            lease_owner: LeaseOwner::default(),
+            api: Api::namespaced(client, "kube-system"),
+            name_prefix: "lock.subnets.".to_owned(),
+            node: NodeName("n1".to_owned()),
+            clock: Clock::start(),
+            events_tx,
+            write_errors: LogOnce::new(),
+        };
+        let own = OwnSubnets {
+            published: Arc::default(),
+            in_use: BTreeSet::new(),
+            waits_for_others: false,
+            is_for_probes,
+        };
+        let run = async move {
+            let (_plan_tx, plan_rx) = watch::channel(SubnetPlan::Exchange(own));
+            task.run(plan_rx).await;
+        };
+        (events_rx, AbortOnDrop::spawn("test", run))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn routes_do_not_wait_for_the_list_and_probers_are_not_unknown_for_good() {
+        let (client, _silent_server) = mock_client();
+        let started = Instant::now();
+        let (mut events_rx, _task) = start_exchange(client, true);
+        let with = |probers| {
+            let known = KnownSubnets::default().with_probers(probers);
+            Some(Event::Cluster(ClusterEvent::SubnetsChanged(known)))
+        };
+        assert_eq!(events_rx.recv().await, with(Probers::Unknown));
+        assert_eq!(started.elapsed(), Duration::ZERO);
+        assert_eq!(events_rx.recv().await, with(Probers::default()));
+    }
+
     #[tokio::test(start_paused = true)]
     async fn planner_gets_an_answer_whatever_becomes_of_the_requests() {
         let failure = |code: u16| json!({"kind": "Status", "status": "Failure", "code": code});
         let list = json!({"metadata": {"resourceVersion": "1"}, "items": []});
         for (code, body) in [(403, failure(403)), (500, failure(500)), (200, list)] {
             let (client, mut server) = mock_client();
-            let (events_tx, mut events_rx) = mpsc::channel(8);
-            let task = SubnetTask {
-                lease_owner: LeaseOwner::default(),
-                api: Api::namespaced(client, "kube-system"),
-                name_prefix: "lock.subnets.".to_owned(),
-                node: NodeName("n1".to_owned()),
-                clock: Clock::start(),
-                events_tx,
-                write_errors: LogOnce::new(),
-            };
-            let own = OwnSubnets {
-                published: Arc::default(),
-                in_use: BTreeSet::new(),
-                waits_for_others: false,
-            };
-            let (_plan_tx, plan_rx) = watch::channel(SubnetPlan::Exchange(own));
-            let _task = AbortOnDrop::spawn("test", task.run(plan_rx));
+            let (mut events_rx, _task) = start_exchange(client, false);
             // All later requests stay without a response.
             server.next_request().await.respond(code, &body);
             let event = timeout(REQUEST_TIMEOUT * 2, events_rx.recv()).await.unwrap();

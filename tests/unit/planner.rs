@@ -42,7 +42,7 @@
 //! | `clusterIps: {default/kubernetes: [10.96.0.1]}` | cluster IPs of Services of any type |
 //! | `heard: [n2]` | other nodes whose hellos arrive on `eth0` |
 //! | `heardOn: {n2: [eth0, eth1]}` | the same with the interfaces |
-//! | `subnets: {nodes: {n1: 192.0.2.0/24}, expired: []}` | subnets that nodes have published for their `eth0`, separated by spaces, and those that nobody renews |
+//! | `subnets: {nodes: {n1: 192.0.2.0/24}, expired: []}` | subnets that nodes have published for their `eth0`, separated by spaces, and those that nobody renews; `probers: {192.0.2.0/24: n1}`: who probes routed addresses; `unlisted: true`: that is not known yet |
 //! | `conflict: 192.0.2.10` | another host keeps answering for this address |
 //! | `probed: {192.0.2.10: true}` | whether a host answers for addresses that no election probes |
 //! | `unusedGateways: [203.0.113.1]` | gateways of pools that no route of the node uses |

@@ -1,9 +1,10 @@
 //! Tells nodes in which subnets kube-vip runs. Hellos do not leave their segment, and a Node says neither its prefix length nor
 //! whether it has kube-vip. So each process writes its subnets to a Lease, and one process of each subnet keeps renewing its own.
+//! Where only routes are announced, that process is the prober of the subnet: the renewals show all nodes that it runs.
 
 pub mod planning;
 
-use crate::model::subnets::{KnownSubnets, NodeSubnets};
+use crate::model::subnets::{KnownSubnets, NodeSubnets, Probers};
 use crate::subnets::planning::OwnSubnets;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,9 @@ const RENEW_INTERVAL_PER_NODE: Duration = Duration::from_millis(50);
 const EXPIRY_INTERVALS: u32 = 4;
 /// Shortest time between two writes of this node, also after a failure.
 const WRITE_PAUSE: Duration = Duration::from_secs(5);
+/// Writes without any effect after which no prober is waited for. They take a minute, because an API server that starts also
+/// refuses requests for a moment.
+const MAX_UNSEEN_WRITES: u32 = 12;
 
 /// The subnet Lease of a node.
 #[derive(Debug, Clone)]
@@ -42,6 +46,8 @@ pub struct SubnetLeases {
     changed_at: Time,
     is_synced: bool,
     no_write_before: Time,
+    /// Writes of this node that the API server has accepted or forbidden since a Lease last arrived.
+    unseen_writes: u32,
 }
 
 impl SubnetLeases {
@@ -54,6 +60,7 @@ impl SubnetLeases {
             changed_at: now,
             is_synced: false,
             no_write_before: now,
+            unseen_writes: 0,
         }
     }
 
@@ -68,6 +75,7 @@ impl SubnetLeases {
             known.age = known.age.saturating_add(elapsed);
         }
         self.changed_at = now;
+        self.unseen_writes = 0;
         // Clocks may differ, so they count only for what was written before this process watched.
         if self.is_synced {
             lease.age = Duration::ZERO;
@@ -88,6 +96,11 @@ impl SubnetLeases {
     /// Records an attempt to write the Lease of this node.
     pub fn on_write(&mut self, now: Time) {
         self.no_write_before = now + WRITE_PAUSE;
+    }
+
+    /// Records that the API server has accepted or forbidden that write, so that there is no outage.
+    pub const fn on_write_answered(&mut self) {
+        self.unseen_writes = self.unseen_writes.saturating_add(1);
     }
 
     /// Returns when this node has to write its Lease; `None` until the Leases are listed, or while no node needs them.
@@ -129,7 +142,25 @@ impl SubnetLeases {
         // This node knows its own subnets before its Lease has them.
         by_node.insert(self.this_node.clone(), Arc::clone(&own.published));
         live.extend(own.published.subnets.iter().map(|(_, subnet)| *subnet));
-        Some(KnownSubnets::new(by_node, live))
+        let known = KnownSubnets::new(by_node, live);
+        // Without the right to write or to watch them, Leases never age, and a dead prober would be waited for in vain.
+        if !own.is_for_probes || self.unseen_writes >= MAX_UNSEEN_WRITES {
+            return Some(known);
+        }
+        Some(known.with_probers(self.probers(max_age)))
+    }
+
+    /// Returns for each subnet the node that has written its Lease last, unless that is `max_age` ago.
+    fn probers(&self, max_age: Duration) -> Probers {
+        let mut live = Vec::from_iter(self.leases.iter().filter(|(_, lease)| lease.age < max_age));
+        live.sort_by_key(|(_, lease)| lease.age);
+        let mut by_subnet = BTreeMap::new();
+        for (node, lease) in live {
+            for (_, subnet) in &lease.subnets.subnets {
+                by_subnet.entry(*subnet).or_insert_with(|| node.clone());
+            }
+        }
+        Probers::BySubnet(by_subnet)
     }
 
     fn is_unused(&self, own: &OwnSubnets) -> bool {

@@ -1,12 +1,17 @@
 //! A route must not take the address of a host in the subnet of the nodes.
 
 use anyhow::{Context, Result, ensure};
-use std::net::IpAddr;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{Api, DeleteParams};
+use std::net::{IpAddr, Ipv4Addr};
+use tests::cluster::{ANNOUNCER_LEASE, SYSTEM};
 use tests::e2e_hosts::{ipv4, ipv6};
 use tests::lan::JUDGE;
 use tests::lan::faults::ArpProxy;
+use tests::lan::settled::LastingFault;
 use tests::process::output;
-use tests::routed_segment::{ROUTER, RoutedSegment, start_frr};
+use tests::routed_segment::{ROUTER, RoutedSegment, VIP, start_frr};
 use tests::routers::Router;
 use tests::wait::LATER;
 
@@ -108,4 +113,99 @@ async fn routing_table_gets_no_ipv6_address_of_a_host_and_answers_of_nodes_do_no
         ensure!(!routes.contains(&taken.to_string()), "{node} has {routes}");
     }
     Ok(())
+}
+
+const FREE_IN_RACK: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 19, 9, 100));
+const TAKEN_IN_RACK: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 19, 9, 101));
+
+/// Moves n2 into a second rack, beside a host with [`TAKEN_IN_RACK`].
+///
+/// ```text
+///   n1 --- 198.18.0.0/24 --- router --- 198.19.9.0/24 ---+--- n2
+///                                                        +--- judge
+/// ```
+async fn make_two_racks() -> Result<RoutedSegment> {
+    let lab = RoutedSegment::make(2).await?;
+    let segment = &lab.segment;
+    segment.connect("n2", ROUTER).await?;
+    segment.connect(JUDGE, ROUTER).await?;
+    let switch = format!(
+        "link add rack type bridge\nlink set to-n2 master rack\nlink set to-{JUDGE} master rack\n\
+         address add 198.19.9.1/24 dev rack\nlink set rack up\n"
+    );
+    segment.ip(ROUTER, &switch).await?;
+    segment.ip(JUDGE, &format!("address add {TAKEN_IN_RACK}/24 dev to-router\n")).await?;
+    let moved = "address flush dev eth0\nlink set eth0 down\nlink set eth0 name unused\n\
+                 link set to-router down\nlink set to-router name eth0\nlink set eth0 up\n\
+                 address add 198.19.9.12/24 dev eth0\nroute add default via 198.19.9.1\n";
+    segment.ip("n2", moved).await?;
+    let nodes: Api<Node> = Api::all(segment.api.client.clone());
+    nodes.delete("n2", &DeleteParams::default()).await?;
+    segment.add_node_object("n2").await?;
+    Ok(lab)
+}
+
+/// Starts n1 first, so that it writes the statuses, and waits until n2 has published its subnet.
+async fn start_racks(lab: &mut RoutedSegment) -> Result<(Router, LastingFault)> {
+    // As on a split segment, the nodes never hear each other, so a signal must not wait for that.
+    let split = lab.segment.begin_fault().await?;
+    let router = start_frr(&lab.segment, " neighbor 198.19.9.12 peer-group nodes").await?;
+    lab.start("n1")?;
+    let outside = lab.segment.expose("outside", &[VIP], lab.segment.nodes()).await?;
+    ensure!(outside.addresses_within(LATER).await? == [VIP]);
+    lab.set("bgp_peers", "198.19.9.1:65000");
+    lab.start("n2")?;
+    lab.set("bgp_peers", "198.18.0.1:65000");
+    lab.await_log("n2", "BGP session established").await?;
+    let leases: Api<Lease> = Api::namespaced(lab.segment.api.client.clone(), SYSTEM);
+    let name = format!("{ANNOUNCER_LEASE}.subnets.n2");
+    tests::wait::answer("the subnets of n2", LATER, || async { Ok(leases.get(&name).await?) })
+        .await
+        .with_context(|| lab.segment.last_lines())?;
+    Ok((router, split))
+}
+
+async fn host_in_other_rack_keeps_its_address(
+    mut lab: RoutedSegment,
+    next_hops: usize,
+) -> Result<()> {
+    let (router, _split) = start_racks(&mut lab).await?;
+    let taken = lab.segment.expose("taken", &[TAKEN_IN_RACK], lab.segment.nodes()).await?;
+    taken.event("AddressConflict", LATER).await.with_context(|| lab.segment.last_lines())?;
+    let free = lab.segment.expose("free", &[FREE_IN_RACK], lab.segment.nodes()).await?;
+    ensure!(free.addresses().await? == [FREE_IN_RACK]);
+    lab.await_next_hops(FREE_IN_RACK, next_hops).await?;
+    ensure!(router.paths(TAKEN_IN_RACK.into()).await?.is_empty(), "{TAKEN_IN_RACK} has a route");
+    ensure!(free.events("AddressConflict").await?.is_empty(), "{FREE_IN_RACK} counts as in use");
+
+    lab.update("n1").await?;
+    lab.await_next_hops(FREE_IN_RACK, next_hops).await?;
+    ensure!(router.paths(TAKEN_IN_RACK.into()).await?.is_empty(), "the restart has added a route");
+
+    lab.segment.ip(JUDGE, &format!("address del {TAKEN_IN_RACK}/24 dev to-router\n")).await?;
+    lab.await_next_hops(TAKEN_IN_RACK, next_hops).await?;
+    taken.await_no_problem(LATER).await
+}
+
+#[tokio::test]
+async fn no_node_has_a_route_to_the_address_of_a_host_in_another_rack() -> Result<()> {
+    host_in_other_rack_keeps_its_address(make_two_racks().await?, 2).await
+}
+
+#[tokio::test]
+async fn owner_has_no_route_to_the_address_of_a_host_in_another_rack() -> Result<()> {
+    let mut lab = make_two_racks().await?;
+    lab.set("vip_leaderelection", "true");
+    host_in_other_rack_keeps_its_address(lab, 1).await
+}
+
+#[tokio::test]
+async fn address_in_a_rack_without_a_running_node_gets_its_route() -> Result<()> {
+    let mut lab = make_two_racks().await?;
+    let (_router, _split) = start_racks(&mut lab).await?;
+    lab.segment.announcer("n2")?.signal("KILL").await?;
+    let free = lab.segment.expose("free", &[FREE_IN_RACK], lab.segment.nodes()).await?;
+    // The Lease of n2 expires with the fifth renewal of n1 at the latest.
+    ensure!(free.addresses_within(LATER * 2).await? == [FREE_IN_RACK]);
+    lab.await_next_hops(FREE_IN_RACK, 1).await
 }

@@ -17,7 +17,7 @@ use announcer_core::model::reserved_addresses::{NodeAddressKind, ReservedAddress
 use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::model::state::health::{HealthEvent, ServerHealth};
 use announcer_core::model::state::ownership::OwnershipEvent;
-use announcer_core::model::subnets::{KnownSubnets, NodeSubnets};
+use announcer_core::model::subnets::{KnownSubnets, NodeSubnets, Probers};
 use announcer_core::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
 use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
@@ -123,9 +123,13 @@ struct SubnetsFact {
     nodes: BTreeMap<NodeName, String>,
     #[serde(default)]
     expired: BTreeSet<IpNet>,
+    #[serde(default)]
+    probers: BTreeMap<IpNet, NodeName>,
+    #[serde(default)]
+    unlisted: bool,
 }
 
-fn subnets_event(SubnetsFact { nodes, expired }: SubnetsFact) -> Result<Event> {
+fn subnets_event(SubnetsFact { nodes, expired, probers, unlisted }: SubnetsFact) -> Result<Event> {
     let eth0 = InterfaceName("eth0".to_owned());
     let mut live = BTreeSet::new();
     let mut by_node = BTreeMap::new();
@@ -135,7 +139,9 @@ fn subnets_event(SubnetsFact { nodes, expired }: SubnetsFact) -> Result<Event> {
         let subnets = subnets.into_iter().map(|subnet| (eth0.clone(), subnet)).collect();
         by_node.insert(node, Arc::new(NodeSubnets { default: Some(eth0.clone()), subnets }));
     }
-    Ok(Event::Cluster(ClusterEvent::SubnetsChanged(KnownSubnets::new(by_node, live))))
+    let probers = if unlisted { Probers::Unknown } else { Probers::BySubnet(probers) };
+    let known = KnownSubnets::new(by_node, live).with_probers(probers);
+    Ok(Event::Cluster(ClusterEvent::SubnetsChanged(known)))
 }
 
 fn assignment(state: String) -> Assignment {

@@ -123,6 +123,12 @@ impl Announcement {
         self.bgp || self.routing_table
     }
 
+    /// Returns whether routes would lead to them although no election has probed them. The network of a cloud answers for every
+    /// address, and its API refuses one that is in use.
+    pub const fn is_routed_without_probe(&self) -> bool {
+        self.has_routes() && !self.layer2 && !self.cloud
+    }
+
     /// Returns whether they belong on nodes that have their subnet. With a gateway or a cloud, nodes need no address there.
     pub fn prefers_own_subnet(&self) -> bool {
         let has_gateway =

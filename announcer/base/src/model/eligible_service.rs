@@ -30,6 +30,8 @@ pub struct EligibleService<'a> {
     pub waiting_vips: Vec<Vip>,
     /// Its new addresses that get no route yet, because a host in their subnet may have them.
     pub unconfirmed_vips: Vec<Vip>,
+    /// Who probes its new addresses.
+    pub probed_by: ProbedBy,
     /// Where it is announced.
     pub placement: Placement,
     /// Its VIP group, if there is an election and an interface for it.
@@ -117,6 +119,17 @@ impl EligibleService<'_> {
             .as_ref()
             .is_some_and(|(interface, id)| state.ownership.is_draining(interface, *id))
     }
+}
+
+/// Who probes the new addresses of a Service, and brings them into its status.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProbedBy {
+    /// The node that writes its status anyway.
+    StatusWriter,
+    /// This node, as the prober of their subnet.
+    ThisNode,
+    /// The prober of a subnet that this node is not in.
+    OtherSubnet,
 }
 
 /// Where and how a Service is announced.

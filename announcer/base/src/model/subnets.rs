@@ -53,6 +53,33 @@ pub enum SubnetScope {
     Any,
 }
 
+/// The nodes that probe new routed addresses, for a writer of the status that may be in another subnet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Probers {
+    /// There may be some, but the Leases are not listed yet.
+    Unknown,
+    /// The prober of each subnet that has one.
+    BySubnet(BTreeMap<IpNet, NodeName>),
+}
+
+impl Default for Probers {
+    fn default() -> Self {
+        Self::BySubnet(BTreeMap::new())
+    }
+}
+
+impl Probers {
+    /// Returns the prober of the smallest subnet of `vip` that has one.
+    pub fn of(&self, vip: Vip) -> Option<&NodeName> {
+        match self {
+            Self::BySubnet(by_subnet) if !by_subnet.is_empty() => {
+                with_supernets(IpNet::from(vip.ip())).find_map(|subnet| by_subnet.get(&subnet))
+            }
+            Self::BySubnet(_) | Self::Unknown => None,
+        }
+    }
+}
+
 /// The subnets of all nodes that have published them. Empty in a cluster in one subnet.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct KnownSubnets {
@@ -60,6 +87,7 @@ pub struct KnownSubnets {
     by_subnet: BTreeMap<IpNet, Vec<NodeName>>,
     /// Subnets in which a process is known to run now.
     live: BTreeSet<IpNet>,
+    probers: Probers,
 }
 
 impl KnownSubnets {
@@ -72,7 +100,23 @@ impl KnownSubnets {
                 by_subnet.entry(*subnet).or_default().push(node.clone());
             }
         }
-        Self { by_node, by_subnet, live }
+        Self { by_node, by_subnet, live, probers: Probers::default() }
+    }
+
+    /// Returns the same subnets with these `probers`.
+    #[must_use]
+    pub fn with_probers(self, probers: Probers) -> Self {
+        Self { probers, ..self }
+    }
+
+    /// Returns the probers of the subnets.
+    pub const fn probers(&self) -> &Probers {
+        &self.probers
+    }
+
+    /// Returns whether `other` differs at most in its probers.
+    pub fn has_same_subnets(&self, other: &Self) -> bool {
+        self.by_node == other.by_node && self.live == other.live
     }
 
     /// Returns whether no node has published its subnets.

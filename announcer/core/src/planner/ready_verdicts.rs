@@ -2,7 +2,7 @@
 //! speaks for it, and the owner of the default group for Services without an owner. While a move is under way nobody does.
 
 use crate::model::config::Config;
-use crate::model::eligible_service::EligibleService;
+use crate::model::eligible_service::{EligibleService, ProbedBy};
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning, Warnings};
 use crate::model::state::State;
 use crate::planner::ownerless::has_stopped;
@@ -78,10 +78,13 @@ impl Evidence<'_> {
             }
             verdicts.extend(verdict.map(|verdict| (service, verdict)));
         };
-        for eligible in &classified.announced {
+        // Only the prober knows whether the condition is right about a conflict.
+        let is_known_here =
+            |eligible: &&EligibleService<'_>| eligible.probed_by != ProbedBy::OtherSubnet;
+        for eligible in classified.announced.iter().filter(is_known_here) {
             add(eligible.service, self.on_announced(eligible));
         }
-        for eligible in &classified.without_endpoints {
+        for eligible in classified.without_endpoints.iter().filter(is_known_here) {
             add(eligible.service, self.without_endpoints(eligible.service));
         }
         if self.owns_default_group {

@@ -7,7 +7,7 @@
 //! ```
 
 use crate::model::config::Config;
-use crate::model::eligible_service::{Contribution, EligibleService};
+use crate::model::eligible_service::{Contribution, EligibleService, ProbedBy};
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning};
 use crate::model::state::State;
@@ -100,6 +100,7 @@ pub(super) fn classify_services<'a>(
                     common_nodes: BTreeMap::new(),
                     waiting_vips: Vec::new(),
                     unconfirmed_vips: Vec::new(),
+                    probed_by: ProbedBy::StatusWriter,
                     placement,
                     group: None,
                     contribution,

@@ -1,15 +1,15 @@
 //! Status updates of Services. The owner of a Service writes its status; the owner of the default group writes that of
-//! Services without an owner.
+//! Services without an owner. The prober of a subnet adds the new routed addresses that it has found to be free.
 
 use crate::model::config::Config;
-use crate::model::eligible_service::{EligibleService, GroupIdentity};
+use crate::model::eligible_service::{EligibleService, GroupIdentity, ProbedBy};
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::NotAnnouncedReason;
 use crate::model::state::State;
 use crate::model::state::ownership::WantedProbes;
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::state::PlannerState;
-use crate::planner::unannounced::{ProbeRule, is_routed_without_probe, occupied_routed_vip};
+use crate::planner::unannounced::{ProbeRule, occupied_routed_vip, vip_occupied_in_other_subnet};
 use crate::planner::{
     StatusUpdate, VipHost, disputed, leftovers, outside_pools, ownerless, vips_of_nodes,
 };
@@ -31,17 +31,9 @@ pub(super) fn status_updates(
     for eligible in &classified.announced {
         probes.extend(disputed::wanted_probes(eligible, resolver, state));
     }
-    let rule = ProbeRule::new(classified, resolver, planner_state);
+    let rule = ProbeRule::new(classified, resolver, planner_state, config);
     let after_probes = |eligible: &EligibleService<'_>, probes: &mut WantedProbes| {
-        if rule.is_left_to_other_segment(eligible, config) {
-            return None;
-        }
-        let wanted = rule.wanted_probes(eligible);
-        let is_free = wanted.keys().all(|vip| state.ownership.probe_result(*vip) == Some(false));
-        let is_in_use = wanted.keys().any(|vip| state.ownership.probe_result(*vip) == Some(true));
-        probes.extend(wanted);
-        let kept = || kept_status(eligible, |_| true);
-        is_free.then(|| full_status(eligible)).or_else(|| is_in_use.then(kept))
+        update_after_probes(eligible, probes, &rule, state, config)
     };
     let mut add = |service: &Service, update: Option<StatusUpdate>| {
         let update = update.filter(|update| *update != StatusUpdate::unchanged(service));
@@ -55,13 +47,20 @@ pub(super) fn status_updates(
         config,
     );
     for eligible in &classified.announced {
+        let is_prober = eligible.probed_by == ProbedBy::ThisNode;
         let update = if !eligible.has_owner() {
-            owns_default_group.then(|| after_probes(eligible, &mut probes)).flatten()
+            (owns_default_group || is_prober).then(|| after_probes(eligible, &mut probes)).flatten()
         } else if let Some(vip_host) = vip_host_update_if_owner(eligible, state, config) {
-            if is_routed_without_probe(eligible.announcement()) {
+            if eligible.announcement().is_routed_without_probe() {
                 probes.extend(rule.wanted_probes(eligible));
             }
-            owner_update(eligible, vip_host, state)
+            match owner_update(eligible, vip_host, state) {
+                // The prober of a further address waits for its turn.
+                None if is_prober => after_probes(eligible, &mut probes),
+                update => update,
+            }
+        } else if is_prober {
+            after_probes(eligible, &mut probes)
         } else {
             // An owner that has found a conflict leaves its name and no address.
             let service = eligible.service;
@@ -76,10 +75,12 @@ pub(super) fn status_updates(
         };
         add(eligible.service, update);
     }
-    if owns_default_group {
-        for eligible in &classified.without_endpoints {
+    for eligible in &classified.without_endpoints {
+        if owns_default_group || eligible.probed_by == ProbedBy::ThisNode {
             add(eligible.service, after_probes(eligible, &mut probes));
         }
+    }
+    if owns_default_group {
         for (service, reason) in &classified.not_announced {
             let is_empty = empties_status(service, reason, config);
             add(service, is_empty.then(|| status_update_with_ingress(service, Vec::new(), None)));
@@ -108,6 +109,36 @@ pub(super) fn status_updates(
         state.cluster.service(key).is_none_or(|it| !state.cluster.is_followed(it))
     });
     (updates, probes)
+}
+
+/// Returns the update that the probes of this node allow, and adds those to `probes`.
+fn update_after_probes(
+    eligible: &EligibleService<'_>,
+    probes: &mut WantedProbes,
+    rule: &ProbeRule<'_>,
+    state: &State,
+    config: &Config,
+) -> Option<StatusUpdate> {
+    if eligible.probed_by == ProbedBy::OtherSubnet
+        || rule.is_left_to_other_segment(eligible, config)
+    {
+        return None;
+    }
+    let wanted = rule.wanted_probes(eligible);
+    let is_free = wanted.keys().all(|vip| state.ownership.probe_result(*vip) == Some(false));
+    let is_in_use = wanted.keys().any(|vip| state.ownership.probe_result(*vip) == Some(true));
+    probes.extend(wanted);
+    if !is_free {
+        return is_in_use.then(|| kept_status(eligible, |_| true));
+    }
+    let left_to_probers = rule.vips_left_to_probers(eligible);
+    if left_to_probers.is_empty() {
+        return Some(full_status(eligible));
+    }
+    // This status gives the turn to the next prober.
+    let confirmed = eligible.vips().filter(|vip| !left_to_probers.contains(vip));
+    let ingress = ingress_entries(confirmed, eligible.service);
+    Some(status_update_with_ingress(eligible.service, ingress, Some(eligible)))
 }
 
 /// Returns `true` if `service` has no address in its status for `reason`.
@@ -217,6 +248,7 @@ fn owner_update(
     let has_conflict = |vip| {
         (state.ownership.has_conflict(vip) && !owned.contains(&vip))
             || occupied_routed_vip(eligible, state) == Some(vip)
+            || vip_occupied_in_other_subnet(eligible) == Some(vip)
     };
     let is_unusable = |vip| has_conflict(vip) || eligible.contribution.unusable_vips.contains(&vip);
     let update = kept_status(eligible, |vip| !is_unusable(vip));

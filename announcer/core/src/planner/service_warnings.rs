@@ -2,7 +2,7 @@
 //! knows.
 
 use crate::model::config::Config;
-use crate::model::eligible_service::EligibleService;
+use crate::model::eligible_service::{EligibleService, ProbedBy};
 use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::problems::{
     ENDPOINTS_FORBIDDEN, NotAnnouncedReason, ServiceWarning, Warnings, add_warning,
@@ -14,7 +14,7 @@ use crate::planner::groups::requested_lease;
 use crate::planner::service_eligibility::{ClassifiedServices, eligible_nodes};
 use crate::planner::state::PlannerState;
 use crate::planner::subnet_warnings::{missing_subnet_warning, subnet_warnings};
-use crate::planner::unannounced::{ProbeRule, occupied_routed_vip};
+use crate::planner::unannounced::{ProbeRule, is_prober_for, occupied_routed_vip};
 use crate::planner::{disputed, ownerless};
 use crate::port_filter;
 use types::address::Vip;
@@ -40,6 +40,7 @@ pub(super) fn warnings(
     let mut add = |service, warnings: &mut dyn Iterator<Item = ServiceWarning>| {
         warnings.for_each(|warning| add_warning(&mut all, service, warning));
     };
+    let probe_rule = ProbeRule::new(classified, resolver, planner_state, config);
     if owns_default_group {
         for (service, reason) in &classified.not_announced {
             let Some(warning) = not_announced_warning(service, reason, state, config) else {
@@ -47,15 +48,8 @@ pub(super) fn warnings(
             };
             add(service, &mut std::iter::once(warning).chain(misspelt_annotation_warning(service)));
         }
-        let probe_rule = ProbeRule::new(classified, resolver, planner_state);
         for eligible in classified.announced.iter().chain(&classified.without_endpoints) {
-            let in_use = probe_rule
-                .address_in_use(eligible)
-                .filter(|_| occupied_routed_vip(eligible, state).is_none())
-                .map(|vip| {
-                    state.cluster.pools.with_command(&occupied_message(vip), eligible.service)
-                })
-                .map(ServiceWarning::NoAddress);
+            let in_use = in_use_warning(eligible, &probe_rule, state);
             let anycast = classified.partly_occupied.get(&eligible.service.key).cloned();
             add(eligible.service, &mut in_use.into_iter().chain(anycast));
         }
@@ -71,13 +65,23 @@ pub(super) fn warnings(
         }
     } else {
         // Only this node may know that the address has another purpose on this host. Other nodes leave the
-        // Service to the nodes of its pods, so this node has to warn if it is one of those.
+        // Service to the nodes of its pods or to the prober, so this node has to warn if it is one of those.
         for (service, reason) in &classified.not_announced {
             let is_needed_here = || matches!(eligible_nodes(service, state), Some(EligibleNodes::Only(nodes)) if nodes.contains_key(&config.node));
-            if matches!(reason, NotAnnouncedReason::HostAddress(_)) && is_needed_here() {
+            if matches!(reason, NotAnnouncedReason::HostAddress(_))
+                && (is_needed_here() || is_prober_for(service, planner_state, config))
+            {
                 add(
                     service,
                     &mut not_announced_warning(service, reason, state, config).into_iter(),
+                );
+            }
+        }
+        for eligible in &classified.without_endpoints {
+            if eligible.probed_by == ProbedBy::ThisNode {
+                add(
+                    eligible.service,
+                    &mut in_use_warning(eligible, &probe_rule, state).into_iter(),
                 );
             }
         }
@@ -135,6 +139,20 @@ pub(super) fn warnings(
         add(eligible.service, &mut eligible.contribution.local_warnings.iter().cloned());
     }
     all
+}
+
+/// Returns the warning about an address that another host has, and that no node was about to announce.
+fn in_use_warning(
+    eligible: &EligibleService<'_>,
+    rule: &ProbeRule<'_>,
+    state: &State,
+) -> Option<ServiceWarning> {
+    let vip = rule.address_in_use(eligible)?;
+    if occupied_routed_vip(eligible, state).is_some() {
+        return None;
+    }
+    let message = state.cluster.pools.with_command(&occupied_message(vip), eligible.service);
+    Some(ServiceWarning::NoAddress(message))
 }
 
 /// Returns the warning about a new address that another host has, by which the cloud provider replaces it.

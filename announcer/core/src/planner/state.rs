@@ -8,6 +8,7 @@ use crate::model::state::State;
 use crate::model::state::cluster::{Cluster, ClusterEvent};
 use crate::model::state::health::HealthEvent;
 use crate::model::state::ownership::OwnershipEvent;
+use crate::model::subnets::KnownSubnets;
 use crate::planner::features::{FeatureEvent, Features};
 use crate::planner::followed_classes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -81,6 +82,9 @@ impl PlannerState {
                 let affected = self.apply_pools(event);
                 return affected.and(self.decide_vlans_again());
             }
+            Event::Cluster(ClusterEvent::SubnetsChanged(subnets)) => {
+                return self.apply_subnets(subnets);
+            }
             // A pod that replaces another on the same node changes nothing else in a plan.
             Event::Cluster(event) if self.features.restart_check.is_checking() => {
                 return self.apply_to_cluster(event).and(Affected::NODE);
@@ -149,6 +153,22 @@ impl PlannerState {
             }
         }
         affected.and(Affected::services(changed))
+    }
+
+    /// Applies the subnets of the nodes. Any renewal of a Lease may change a prober, which concerns only new addresses.
+    fn apply_subnets(&mut self, subnets: KnownSubnets) -> Affected {
+        let has_same_probers = self.common.cluster.subnets.probers() == subnets.probers();
+        let affected = self.apply_to_cluster(ClusterEvent::SubnetsChanged(subnets));
+        if has_same_probers {
+            return affected;
+        }
+        let mut with_new_address = Vec::new();
+        for service in self.common.cluster.services() {
+            if self.vips_of(service).into_iter().any(|vip| !service.has_in_status(vip)) {
+                with_new_address.push(service.key.clone());
+            }
+        }
+        affected.and(Affected::services(with_new_address))
     }
 
     /// The ConfigMap has a say in which VLANs Services may ask for.

@@ -1,31 +1,30 @@
 //! New addresses that no election probes: those without an owner, and those that only routes lead to. kube-proxy, or the route,
 //! would take the traffic for a host that has one. So the node that writes the status probes them first, and the routes wait.
+//!
+//! Probes pass no router. So the prober of a subnet brings its routed addresses into the status too, and nodes elsewhere wait for it.
 
 use crate::model::announcement::Announcement;
 use crate::model::config::Config;
-use crate::model::eligible_service::EligibleService;
+use crate::model::eligible_service::{EligibleService, ProbedBy};
 use crate::model::interface::Interface;
 use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::state::State;
 use crate::model::state::ownership::{AnswerChecks, WantedProbe, WantedProbes};
-use crate::model::subnets::SubnetScope;
+use crate::model::subnets::{Probers, SubnetScope};
 use crate::planner::features::Features;
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::state::PlannerState;
 use std::collections::BTreeSet;
 use types::address::{Family, Vip};
-
-/// Returns whether routes would lead to such addresses although no election has probed them. The network of a cloud answers for
-/// every address, and its API refuses one that is in use.
-pub(super) const fn is_routed_without_probe(announcement: &Announcement) -> bool {
-    announcement.has_routes() && !announcement.layer2 && !announcement.cloud
-}
+use types::kubernetes::{NodeName, Service};
+use types::ready::Ready;
 
 const fn needs_probes(announcement: &Announcement) -> bool {
-    announcement.layer2 || is_routed_without_probe(announcement)
+    announcement.layer2 || announcement.is_routed_without_probe()
 }
 
-/// Sets [`EligibleService::unconfirmed_vips`]. One node probes, and the others learn from the status that an address is free.
+/// Sets [`EligibleService::unconfirmed_vips`] and [`EligibleService::probed_by`]. Nodes that do not probe learn from the status that
+/// an address is free.
 pub(super) fn set_unconfirmed_vips(
     classified: &mut ClassifiedServices<'_>,
     resolver: &InterfaceResolver<'_>,
@@ -36,12 +35,33 @@ pub(super) fn set_unconfirmed_vips(
     if !config.update_status {
         return;
     }
-    let rule = ProbeRule::new(classified, resolver, all);
+    let rule = ProbeRule::new(classified, resolver, all, config);
     for eligible in &mut classified.announced {
-        if is_routed_without_probe(eligible.announcement()) {
+        if eligible.announcement().is_routed_without_probe() {
             eligible.unconfirmed_vips = rule.unconfirmed_vips(eligible);
         }
     }
+    for eligible in classified.announced.iter_mut().chain(&mut classified.without_endpoints) {
+        if eligible.announcement().is_routed_without_probe() {
+            eligible.probed_by = rule.probed_by(eligible);
+        }
+    }
+}
+
+/// Returns whether other nodes wait for this one to probe an address of `service`.
+pub(super) fn is_prober_for(service: &Service, all: &PlannerState, config: &Config) -> bool {
+    let probers = all.common.cluster.subnets.probers();
+    let mut vips = all.vips_of(service).into_iter();
+    vips.any(|vip| !service.has_in_status(vip) && probers.of(vip) == Some(&config.node))
+}
+
+/// Returns a new routed address of `eligible` for which the prober of another subnet has found another host to answer.
+pub(super) fn vip_occupied_in_other_subnet(eligible: &EligibleService<'_>) -> Option<Vip> {
+    if eligible.probed_by != ProbedBy::OtherSubnet {
+        return None;
+    }
+    let vip = eligible.service.ready()?.occupied_address()?;
+    eligible.unconfirmed_vips.contains(&vip).then_some(vip)
 }
 
 /// Returns a new routed address of `eligible` for which this node has found another host to answer.
@@ -57,6 +77,7 @@ pub(super) struct ProbeRule<'a> {
     resolver: &'a InterfaceResolver<'a>,
     state: &'a State,
     features: &'a Features,
+    this_node: &'a NodeName,
 }
 
 impl<'a> ProbeRule<'a> {
@@ -64,19 +85,20 @@ impl<'a> ProbeRule<'a> {
         classified: &ClassifiedServices<'_>,
         resolver: &'a InterfaceResolver<'a>,
         all: &'a PlannerState,
+        config: &'a Config,
     ) -> Self {
         let PlannerState { common: state, features, .. } = all;
         let admitted = classified.announced.iter().chain(&classified.without_endpoints);
         let reported = admitted.flat_map(|eligible| {
             eligible.vips().filter(|vip| eligible.service.has_in_status(*vip))
         });
-        Self { reported: reported.collect(), resolver, state, features }
+        Self { reported: reported.collect(), resolver, state, features, this_node: &config.node }
     }
 
     /// Returns the addresses of `eligible` that need a probe.
     pub(super) fn wanted_probes(&self, eligible: &EligibleService<'_>) -> WantedProbes {
         let mut wanted = WantedProbes::new();
-        if !needs_probes(eligible.announcement()) {
+        if !needs_probes(eligible.announcement()) || eligible.probed_by == ProbedBy::OtherSubnet {
             return wanted;
         }
         for vip in self.new_vips(eligible) {
@@ -124,12 +146,58 @@ impl<'a> ProbeRule<'a> {
             if wanted.contains_key(vip) {
                 return self.state.ownership.probe_result(*vip) != Some(false);
             }
-            // Another segment probes it. An owner must not wait for that, because only it writes the status.
+            if self.is_left_to_prober(eligible, *vip) {
+                return true;
+            }
+            // Another segment may probe it. Without a prober an owner must not wait, because only it writes the status.
             !eligible.has_owner()
                 && !self.resolver.is_on_link(vip.ip())
                 && self.state.cluster.subnets.contains(*vip)
         });
         vips
+    }
+
+    /// Returns who probes for `eligible`. Its first new address with a prober decides, so that the probers of several subnets
+    /// take turns, and do not each write a conflict of their own.
+    fn probed_by(&self, eligible: &EligibleService<'_>) -> ProbedBy {
+        for vip in self.new_vips(eligible) {
+            let prober = self.state.cluster.subnets.probers().of(vip);
+            if prober == Some(self.this_node) {
+                return ProbedBy::ThisNode;
+            }
+            if self.is_left_to_prober(eligible, vip) {
+                return ProbedBy::OtherSubnet;
+            }
+            // A writer in the subnet finds the same as the prober, so it need not depend on that node.
+            if prober.is_some() {
+                return ProbedBy::StatusWriter;
+            }
+        }
+        ProbedBy::StatusWriter
+    }
+
+    /// Returns the new addresses of `eligible` that only the prober of another subnet may bring into the status.
+    pub(super) fn vips_left_to_probers(&self, eligible: &EligibleService<'_>) -> Vec<Vip> {
+        if !eligible.announcement().is_routed_without_probe() {
+            return Vec::new();
+        }
+        let mut vips = self.new_vips(eligible);
+        vips.retain(|vip| self.is_left_to_prober(eligible, *vip));
+        vips
+    }
+
+    fn is_left_to_prober(&self, eligible: &EligibleService<'_>, vip: Vip) -> bool {
+        let subnets = &self.state.cluster.subnets;
+        let has_prober = match subnets.probers() {
+            // A process that starts does not wait for the Leases, and must not undo what a prober has found.
+            Probers::Unknown => {
+                eligible.service.ready().and_then(Ready::occupied_address) == Some(vip)
+            }
+            Probers::BySubnet(_) => {
+                subnets.probers().of(vip).is_some_and(|node| node != self.this_node)
+            }
+        };
+        has_prober && !self.resolver.is_on_link(vip.ip())
     }
 
     /// Returns whether the owner of the default group on another segment writes the status of `eligible`. Only that one can

@@ -39,6 +39,8 @@ pub struct OwnSubnets {
     pub in_use: BTreeSet<IpNet>,
     /// It publishes only once another node has: addresses in nobody's subnet need no Leases.
     pub waits_for_others: bool,
+    /// No address is in layer 2, so the exchange only serves to find the probers, and the start does not wait for it.
+    pub is_for_probes: bool,
 }
 
 /// Returns the plan for a node that has these VIP `groups`.
@@ -52,7 +54,11 @@ pub fn plan_subnets(
         return SubnetPlan::Undecided;
     }
     let mut pools = state.cluster.pools.announced();
-    if !config.arp && !pools.any(|pool| Announcement::resolve(config, Some(pool), false).layer2) {
+    let has_layer2 =
+        config.arp || pools.any(|pool| Announcement::resolve(config, Some(pool), false).layer2);
+    // Beside layer 2 there are no probers: a node of 0.8.0 renews its Lease there, and would never probe.
+    let is_for_probes = !has_layer2 && probes_routed_addresses(state, config);
+    if !has_layer2 && !is_for_probes {
         return SubnetPlan::Off;
     }
     let own = own_subnets(state, config);
@@ -68,6 +74,9 @@ pub fn plan_subnets(
     };
     let mut waits_for_others = false;
     if !may_have_remote_node {
+        if is_for_probes {
+            return SubnetPlan::Off;
+        }
         // All nodes have the subnets of the Nodes' addresses. Any other subnet may be on some of them only.
         let of_other_family = node.addresses.iter().find(|ip| ip.is_ipv4() != node_ip.is_ipv4());
         let node_ips = std::iter::once(node_ip).chain(of_other_family);
@@ -80,7 +89,13 @@ pub fn plan_subnets(
     }
     let used = own.subnets.iter().filter(|(interface, _)| groups.contains_key(interface));
     let in_use = used.map(|(_, subnet)| *subnet).collect();
-    SubnetPlan::Exchange(OwnSubnets { published: Arc::new(own), in_use, waits_for_others })
+    let published = Arc::new(own);
+    SubnetPlan::Exchange(OwnSubnets { published, in_use, waits_for_others, is_for_probes })
+}
+
+fn probes_routed_addresses(state: &State, config: &Config) -> bool {
+    config.update_status
+        && Announcement::all(state, config).iter().any(Announcement::is_routed_without_probe)
 }
 
 fn own_subnets(state: &State, config: &Config) -> NodeSubnets {

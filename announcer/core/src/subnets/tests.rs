@@ -21,6 +21,7 @@ fn own(subnet: &str) -> OwnSubnets {
         published: Arc::new(published),
         in_use: BTreeSet::from([subnet]),
         waits_for_others: false,
+        is_for_probes: false,
     }
 }
 
@@ -105,4 +106,41 @@ fn node_without_the_subnet_publishes_only_after_another() {
     assert_eq!(leases.known_subnets(&waiting), Some(KnownSubnets::default()));
     leases.on_lease(at(1), name("n3"), lease(B, 1, 0));
     assert_eq!(leases.next_write(&waiting), Some(at(0)));
+}
+
+fn prober_of_b(leases: &SubnetLeases) -> Option<NodeName> {
+    let known = leases.known_subnets(&OwnSubnets { is_for_probes: true, ..own(A) }).unwrap();
+    known.probers().of("198.51.100.10".parse().unwrap()).cloned()
+}
+
+#[test]
+fn node_that_has_renewed_last_is_the_prober_until_its_lease_expires() {
+    let mut leases = listed(0);
+    assert_eq!(prober_of_b(&leases), Some(name("n3")));
+    leases.on_lease(at(15), name("n4"), lease(B, 1, 0));
+    for second in [30, 45, 60, 75] {
+        assert_eq!(prober_of_b(&leases), Some(name("n4")));
+        leases.on_lease(at(second), name("n1"), lease(A, second, 0));
+    }
+    assert_eq!(prober_of_b(&leases), None);
+}
+
+#[test]
+fn there_are_no_probers_beside_layer_2() {
+    assert_eq!(*listed(0).known_subnets(&own(A)).unwrap().probers(), Probers::default());
+}
+
+#[test]
+fn missing_right_ends_the_wait_for_a_prober_and_an_outage_does_not() {
+    let mut leases = listed(0);
+    for second in 0..100 {
+        leases.on_write(at(second));
+    }
+    for _ in 0..MAX_UNSEEN_WRITES {
+        assert_eq!(prober_of_b(&leases), Some(name("n3")));
+        leases.on_write_answered();
+    }
+    assert_eq!(prober_of_b(&leases), None);
+    leases.on_lease(at(100), name("n3"), lease(B, 1, 0));
+    assert_eq!(prober_of_b(&leases), Some(name("n3")));
 }

@@ -382,8 +382,10 @@ impl Cluster {
         if is_selected_alike && has_same_addresses { Affected::NODE } else { Affected::Everything }
     }
 
+    /// The caller adds the Services that another prober concerns, because only the features know all their addresses.
     fn update_subnets(&mut self, subnets: KnownSubnets) -> Affected {
-        if !self.awaits_subnets && self.subnets == subnets {
+        if !self.awaits_subnets && self.subnets.has_same_subnets(&subnets) {
+            self.subnets = subnets;
             return Affected::Nothing;
         }
         self.awaits_subnets = false;

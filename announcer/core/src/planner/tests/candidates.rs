@@ -1,7 +1,7 @@
 //! Preferred nodes, the report of candidates, and when subnets are exchanged.
 
 use super::{config, endpoint, service, state_after};
-use crate::model::config::{Config, OwnershipMode};
+use crate::model::config::{Config, OwnershipMode, RouteType, RoutingTable};
 use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
 use crate::model::neighbors::{remote_nodes, unheard_neighbors};
@@ -91,6 +91,32 @@ fn subnets_are_exchanged_with_a_node_in_another_subnet() {
             is_off,
             "{ip}"
         );
+    }
+}
+
+#[test]
+fn routed_modes_exchange_subnets_only_to_probe_in_several_subnets() {
+    let mut state = three_racks();
+    let table =
+        RoutingTable { id: 198, protocol: 248, route_type: RouteType::UNICAST, clean_up: false };
+    let routed = Config { arp: false, routing_table: Some(table), ..config() };
+    for (ip, config, expected) in [
+        ("192.0.2.2", routed.clone(), None),
+        ("198.51.100.2", routed.clone(), Some(true)),
+        ("198.51.100.2", Config { update_status: false, ..routed.clone() }, None),
+        ("198.51.100.2", Config { arp: true, ..routed }, Some(false)),
+    ] {
+        let n2 = (ip.parse().unwrap(), NodeName("n2".to_owned()));
+        let addresses = BTreeMap::from([(n2, NodeAddressKind::Primary)]);
+        apply(
+            &mut state,
+            ClusterEvent::Reserved(ReservedAddressEvent::NodeAddressesChanged(addresses)),
+        );
+        let is_for_probes = match plan_subnets(&BTreeMap::new(), &state.common, &config) {
+            SubnetPlan::Exchange(own) => Some(own.is_for_probes),
+            SubnetPlan::Off | SubnetPlan::Undecided => None,
+        };
+        assert_eq!(is_for_probes, expected, "{ip}");
     }
 }
 

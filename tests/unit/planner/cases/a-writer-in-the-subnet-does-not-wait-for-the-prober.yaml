@@ -1,0 +1,21 @@
+why: >-
+  It finds the same, and the prober may have just died.
+config: {bgp_enable: true, bgp_peers: 198.51.100.254:65001}
+steps:
+  - given:
+      - {address: {link: eth0, address: 198.51.100.1/24}}
+      - subnets:
+          nodes: {n1: 198.51.100.0/24, n2: 192.0.2.0/24, n3: 198.51.100.0/24}
+          probers: {198.51.100.0/24: n3}
+      - kind: Service
+        metadata: {namespace: shop, name: web, annotations: {kube-vip.io/loadbalancerIPs: "198.51.100.10"}}
+        spec: {type: LoadBalancer, ports: [{port: 80}]}
+      - {endpoints: {shop/web: [n1]}}
+      - {owned: {eth0: {default: []}}}
+    plan:
+      probes: [198.51.100.10]
+  - given:
+      - {probed: {198.51.100.10: false}}
+    plan:
+      routes: {198.51.100.10/32: {}}
+      statuses: {shop/web: {ingress: [198.51.100.10]}}
