@@ -269,7 +269,7 @@ impl SteeringTable {
             .eq(ETHER_TYPE, ether_type.0.to_be_bytes())
             .eq(ttl(family), [message::TTL])
             .udp_ports(self.message_port, self.message_port)
-            .eq(th(8, 8), message::MAGIC)
+            .eq(message::MAGIC_FIELD, message::MAGIC)
     }
 
     /// Returns the batches that change its contents, and let these last for `lifetime`. Each port is steered at all times.
