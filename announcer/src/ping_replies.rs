@@ -3,7 +3,9 @@
 use crate::context::Context;
 use crate::daemon::Daemon;
 use crate::net::nftables::pairs::TablePairs;
-use announcer_core::ping_replies::{PingReplies, RENEW_INTERVAL, TABLE_SUFFIX};
+use announcer_core::ping_replies::{
+    ADDRESS_SET, LIFETIME, PingReplies, RENEW_INTERVAL, TABLE_SUFFIX,
+};
 use announcer_core::planner::restart_routes::RestartRoutes;
 use announcer_core::wire::nftables::{Batch, TableKind};
 use shared::signals;
@@ -45,14 +47,19 @@ async fn run(
 ) -> anyhow::Result<()> {
     let mut tables = spawn_blocking(move || Tables::inherit(&instance)).await?;
     loop {
-        let needs_checks = tables.installed != PingReplies::default();
+        let needs_checks =
+            tables.installed != PingReplies::default() || replies_rx.borrow().is_none();
         tokio::select! {
             Ok(()) = replies_rx.changed() => {}
             () = sleep(CHECK_INTERVAL), if needs_checks => {}
             () = signals::wait_for_shutdown(&mut stop_rx) => break,
         }
-        let Some(replies) = replies_rx.borrow_and_update().clone() else { continue };
-        tables = spawn_blocking(move || tables.updated(replies)).await?;
+        let replies = replies_rx.borrow_and_update().clone();
+        tables = spawn_blocking(move || match replies {
+            Some(replies) => tables.updated(replies),
+            None => tables.with_inherited_renewed(),
+        })
+        .await?;
     }
     if !*routes_stay_rx.borrow() {
         spawn_blocking(move || tables.pairs.remove_all(TABLE_SUFFIX)).await?;
@@ -80,6 +87,16 @@ impl Tables {
             renew_at: Instant::now(),
             has_failed: false,
         }
+    }
+
+    /// Routes may be kept while the API server is away.
+    fn with_inherited_renewed(self) -> Self {
+        for table in self.pairs.outdated() {
+            if let Err(error) = table.renew_set_if_expiring(ADDRESS_SET, RENEW_INTERVAL, LIFETIME) {
+                tracing::debug!(error = %io::Error::from(error), "failed to renew the ping replies of the previous process, retrying");
+            }
+        }
+        self
     }
 
     fn updated(mut self, replies: PingReplies) -> Self {

@@ -131,6 +131,8 @@ impl PortFilter {
             return self.pairs.remove_all(TABLE_SUFFIX);
         }
         let mut is_changed = false;
+        // The timeout shrinks with the number of addresses, so new ones may expire before the others.
+        self.expires_at = self.expires_at.min(Instant::now() + lifetime(timeout));
         if let (Some(table), Some(before)) = (self.current(), before) {
             let steps = changes::steps(table.name(), before, rules, lifetime(timeout));
             is_changed = Batch::packed(steps).all(|batch| table.change(&batch).is_ok());
@@ -218,11 +220,7 @@ fn lifetime(timeout: Duration) -> Duration {
 
 fn renew_sets(table: &NftablesTable, sets: [&str; 2], timeout: Duration) -> io::Result<()> {
     for set in sets {
-        // It is zero if the set is empty, or does not expire.
-        let remaining = table.read_set_expiry(set)?;
-        if !remaining.is_zero() && remaining < timeout {
-            table.renew_set_addresses(set, lifetime(timeout))?;
-        }
+        table.renew_set_if_expiring(set, timeout, lifetime(timeout))?;
     }
     Ok(())
 }

@@ -30,7 +30,9 @@ pub const TABLE_SUFFIX: &str = "all";
 /// Interval at which the tables are installed anew.
 pub const RENEW_INTERVAL: Duration = Duration::from_secs(30);
 /// Time for which they answer after the process has ended.
-const LIFETIME: Duration = Duration::from_secs(90);
+pub const LIFETIME: Duration = Duration::from_secs(90);
+/// Name of the set with the addresses.
+pub const ADDRESS_SET: &str = "addresses";
 /// Before kube-proxy, whose rules would be searched in vain.
 const PRIORITY: i32 = -101;
 const MAX_ELEMENTS_PER_STEP: usize = 1_000;
@@ -147,5 +149,5 @@ impl PingReplies {
 }
 
 const fn address_set(family: Family) -> Set<'static> {
-    Set::expiring("addresses", 1, KeyType::address(family))
+    Set::expiring(ADDRESS_SET, 1, KeyType::address(family))
 }

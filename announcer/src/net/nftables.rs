@@ -187,6 +187,21 @@ impl NftablesTable {
         Ok(true)
     }
 
+    /// The same if they expire `within` that time.
+    pub(crate) fn renew_set_if_expiring(
+        &self,
+        set: &str,
+        within: Duration,
+        lifetime: Duration,
+    ) -> Result<(), NetfilterError> {
+        // It is zero if the set is empty, or does not expire.
+        let remaining = self.read_set_expiry(set)?;
+        if !remaining.is_zero() && remaining < within {
+            self.renew_set_addresses(set, lifetime)?;
+        }
+        Ok(())
+    }
+
     /// Returns the time until the last element of `set` expires.
     pub(crate) fn read_set_expiry(&self, set: &str) -> Result<Duration, NetfilterError> {
         let parts = self.query(Query::Elements(self.name.table(), set))?;

@@ -392,6 +392,21 @@ fn addresses_are_renewed_also_by_a_process_that_knows_no_rules() {
 }
 
 #[test]
+fn address_that_came_with_a_shorter_timeout_is_renewed_before_the_others_are_due() {
+    let segment = segment();
+    let node = &segment.node;
+    let mut only_ipv6 = open_at(&[]);
+    only_ipv6.open_ports.retain(|vip, _| vip.ip().is_ipv6());
+    let mut filter = Filter::start(node, "svc", TIMEOUT * 10);
+    filter.set(only_ipv6);
+    filter.timeout = TIMEOUT;
+    filter.set(open_at(&[]));
+    filter.timeout = TIMEOUT * 2;
+    filter.maintain();
+    assert!(seconds_left(node) > TIMEOUT.as_secs() * 2);
+}
+
+#[test]
 fn filter_of_a_killed_process_expires() {
     let segment = segment();
     Filter::start(&segment.node, "svc", Duration::from_secs(1)).set(open_at(&[]));
