@@ -115,6 +115,21 @@ async fn routing_table_gets_no_ipv6_address_of_a_host_and_answers_of_nodes_do_no
     Ok(())
 }
 
+/// The judge stands for a node that runs kube-proxy and no kube-vip.
+#[tokio::test]
+async fn external_ip_that_kube_proxy_has_on_every_node_is_no_conflict() -> Result<()> {
+    let mut lab = RoutedSegment::make(2).await?;
+    let lines = format!("link add kube-ipvs0 type bridge\naddress add {FREE}/32 dev kube-ipvs0\n");
+    for host in ["n1", "n2", JUDGE] {
+        lab.segment.ip(host, &lines).await?;
+    }
+    lab.start_all()?;
+    let external = serde_json::json!({"spec": {"externalIPs": [FREE]}});
+    let service = lab.segment.expose_with("web", &[FREE], lab.segment.nodes(), &external).await?;
+    ensure!(service.addresses().await? == [FREE]);
+    Ok(())
+}
+
 const FREE_IN_RACK: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 19, 9, 100));
 const TAKEN_IN_RACK: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 19, 9, 101));
 

@@ -114,7 +114,15 @@ impl<'a> ProbeRule<'a> {
     /// Returns the addresses of `eligible` that are in no status. A DHCP client has probed those that it has leased.
     fn new_vips(&self, eligible: &EligibleService<'_>) -> Vec<Vip> {
         let is_leased = |vip: Vip| self.features.is_leased(&eligible.service.key, vip);
-        eligible.vips().filter(|vip| !self.reported.contains(vip) && !is_leased(*vip)).collect()
+        let mut vips: Vec<_> = eligible
+            .vips()
+            .filter(|vip| !self.reported.contains(vip) && !is_leased(*vip))
+            .collect();
+        // In mode ipvs every node answers for an external IP from the start, also one that sends no hellos.
+        if !eligible.announcement().layer2 && self.state.network.has_ipvs() {
+            vips.retain(|vip| !eligible.service.options.external_ips.contains(vip));
+        }
+        vips
     }
 
     fn answer_checks(
