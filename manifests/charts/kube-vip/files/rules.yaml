@@ -60,7 +60,7 @@ groups:
       group by (service_namespace, service_name, reason) (
         kube_vip_cloud_provider_service_problem{
           reason!~"NoEndpoints|OutsideSubnets",
-          reason!~"AddressShared|ConnectionsNotKept|DSRUnavailable|InterfaceIgnored|LeaseNameIgnored|RouteIgnored|UnknownAnnotation"
+          reason!~"AddressShared|ConnectionsNotKept|DSRUnavailable|InterfaceIgnored|LeaseNameIgnored|RouteIgnored|TooManySourceRanges|UnknownAnnotation"
         }
         or ALERTS{alertname="KubeVipServiceUnreachable"}
           unless on () kube_vip_cloud_provider_services_with_problem
