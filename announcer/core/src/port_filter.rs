@@ -11,9 +11,12 @@ pub mod options;
 pub mod planning;
 pub mod table;
 
+use crate::fence::WantedFences;
+use crate::model::host_network::HostNetwork;
 use crate::model::interface::InterfaceName;
 use crate::model::traffic_rules::{OpenPorts, RestrictedPortsByVip, TrafficRules};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use types::address::Vip;
 use types::kubernetes::{Protocol, ServicePort};
@@ -43,16 +46,24 @@ impl FilterRules {
             uplinks: plan.uplinks.clone(),
         };
         for vip in vips {
-            let ports = match plan.open_ports.get(&vip) {
-                Some(OpenPorts::All) => None,
-                Some(OpenPorts::Only(ports)) => Some(ports),
-                None => before.open_ports.get(&vip),
-            };
-            if let Some(ports) = ports {
-                rules.open_ports.insert(vip, Arc::clone(ports));
+            match plan.open_ports.get(&vip) {
+                Some(OpenPorts::All) => {}
+                Some(OpenPorts::Only(ports)) => {
+                    rules.open_ports.insert(vip, Arc::clone(ports));
+                }
+                None => rules.keep(vip, before),
             }
         }
         rules
+    }
+
+    fn keep(&mut self, vip: Vip, before: &Self) {
+        let Some(ports) = before.open_ports.get(&vip) else { return };
+        self.open_ports.insert(vip, Arc::clone(ports));
+        if let Some(restricted) = before.restricted_ports.get(&vip) {
+            self.restricted_ports.entry(vip).or_insert_with(|| restricted.clone());
+            self.uplinks.extend(before.uplinks.iter().cloned());
+        }
     }
 
     /// Returns whether no table is needed.
@@ -66,6 +77,30 @@ impl FilterRules {
     pub fn needs_resets(&self) -> bool {
         self.restricted_ports.values().flatten().any(|restricted| restricted.clients.is_empty())
     }
+}
+
+/// Returns the addresses that kube-vip has put on this node for Services, or is about to. `interfaces` has those that it owns or wants.
+#[must_use]
+pub fn added_vips(
+    interfaces: &WantedFences,
+    control_plane: &BTreeSet<IpAddr>,
+    network: &HostNetwork,
+) -> BTreeSet<Vip> {
+    let mut added = BTreeSet::new();
+    let mut of_other_programs = BTreeSet::new();
+    for address in network.other_addresses() {
+        if !address.may_be_vip() {
+            of_other_programs.insert((&address.interface, address.ip));
+        } else if address.interface.0 == "lo" {
+            // Those that are kept local for IPVS have no mark.
+            added.insert(address.ip);
+        }
+    }
+    for (name, interface) in interfaces {
+        let addresses = interface.addresses.iter().copied();
+        added.extend(addresses.filter(|ip| !of_other_programs.contains(&(name, *ip))));
+    }
+    added.difference(control_plane).filter_map(|ip| Vip::new(*ip).ok()).collect()
 }
 
 #[cfg(test)]

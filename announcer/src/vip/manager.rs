@@ -32,6 +32,7 @@ use announcer_core::model::interface_input::InstalledByInterface;
 use announcer_core::model::lifetime::Lifetime;
 use announcer_core::model::traffic_rules::TrafficRules;
 use announcer_core::model::vip_groups::OwnershipByInterface;
+use announcer_core::port_filter::added_vips;
 use announcer_core::vip::announce_schedule::{AnnounceSchedule, Announcements};
 use announcer_core::vip::lifetimes::{Lifetimes, Protection};
 use announcer_core::vip::renewals::{LifetimeTracker, ROUND_INTERVAL};
@@ -535,11 +536,14 @@ impl VipManager {
         let ownership = self.ownership();
         let interfaces = wanted_fences(&ownership, &BTreeSet::new(), self.host.network());
         let fences = self.update_fence_scope(&interfaces, &ownership);
+        let service_vips =
+            added_vips(&interfaces, self.wanted.control_plane(), self.host.network());
         let restarting = self.wanted.restarting_interfaces(&ownership);
         self.wanted_tables_tx.send_modify(|wanted| {
             let wanted = Arc::make_mut(wanted);
             wanted.interfaces = interfaces;
             wanted.fences = fences;
+            wanted.service_vips = service_vips;
             wanted.restarting = Some(restarting);
         });
         while self.tables_rx.changed().await.is_ok() {}
@@ -712,12 +716,14 @@ impl VipManager {
         }
         let interfaces = wanted_fences(ownership, wanted, self.host.network());
         let fences = self.update_fence_scope(&interfaces, ownership);
+        let service_vips =
+            added_vips(&interfaces, self.wanted.control_plane(), self.host.network());
         if has_new
             || before.revision == 0
             || before.interfaces != interfaces
             || before.fences != fences
             || before.port_rules != port_rules
-            || before.control_plane != *self.wanted.control_plane()
+            || before.service_vips != service_vips
         {
             self.record_addresses_leaving_fence(&before.fences, &fences, revision);
             let to_flush = self.waiting.iter().filter(|(_, waiting)| waiting.needs_flush);
@@ -728,7 +734,7 @@ impl VipManager {
                 interfaces,
                 fences,
                 port_rules,
-                control_plane: self.wanted.control_plane().clone(),
+                service_vips,
                 to_flush,
                 restarting: None,
             };

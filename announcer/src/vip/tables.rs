@@ -38,26 +38,18 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct WantedTables {
     /// Grows with every change; 0 until the interfaces are known.
     pub(super) revision: u64,
-    /// All interfaces with all our addresses, for the port filter.
+    /// All interfaces with all our addresses.
     pub(super) interfaces: WantedFences,
     /// The part of them that is announced on a segment.
     pub(super) fences: WantedFences,
     /// `None` until they are known.
     pub(super) port_rules: Option<Arc<TrafficRules>>,
-    /// The control-plane addresses, which are never filtered, also if a Service has had one before.
-    pub(super) control_plane: BTreeSet<IpAddr>,
+    /// The addresses that this node has for Services, or is about to add.
+    pub(super) service_vips: BTreeSet<Vip>,
     /// New addresses whose conntrack entries are deleted, with the revision that has first asked for it.
     pub(super) to_flush: BTreeMap<InterfaceAddress, u64>,
     /// Set at the end: the interfaces whose addresses stay while the process restarts.
     pub(super) restarting: Option<BTreeSet<InterfaceName>>,
-}
-
-impl WantedTables {
-    /// Returns the addresses that this node has for Services, or is about to add.
-    fn service_vips(&self) -> impl Iterator<Item = Vip> {
-        let all = self.interfaces.values().flat_map(|interface| interface.addresses.iter());
-        all.filter(|ip| !self.control_plane.contains(ip)).filter_map(|ip| Vip::new(*ip).ok())
-    }
 }
 
 /// What the kernel has.
@@ -133,7 +125,7 @@ impl TableManager {
             if let Some(restarting) = &wanted.restarting {
                 let filter_timeout = self.filter_timeout(&wanted);
                 self.fences.shut_down(restarting, self.fences.time_until_addresses_expire());
-                let has_addresses = wanted.service_vips().next().is_some();
+                let has_addresses = !wanted.service_vips.is_empty();
                 return self.port_filter.shut_down(has_addresses, filter_timeout);
             }
             if installed.revision == 0 && self.forwarding.is_some() {
@@ -166,7 +158,7 @@ impl TableManager {
         let Some(port_rules) = &wanted.port_rules else { return };
         let none = FilterRules::default();
         let before = self.port_filter.rules().unwrap_or(&none);
-        let rules = FilterRules::new(wanted.service_vips(), port_rules, before);
+        let rules = FilterRules::new(wanted.service_vips.iter().copied(), port_rules, before);
         self.port_filter.set_rules(rules, self.filter_timeout(wanted));
         if !self.has_probed_filter && port_rules.needs_port_filter() {
             self.has_probed_filter = true;
@@ -186,7 +178,7 @@ impl TableManager {
         if self.election_heartbeat.is_fresh() {
             self.fences.remove_unopened(&wanted.fences);
         }
-        let has_addresses = wanted.service_vips().next().is_some();
+        let has_addresses = !wanted.service_vips.is_empty();
         self.port_filter.maintain(has_addresses, self.filter_timeout(wanted));
     }
 }

@@ -1,5 +1,8 @@
 use super::changes::{renewals, steps};
 use super::*;
+use crate::fence::wanted_fences;
+use crate::model::host_network::NetworkEvent;
+use crate::model::interface::{AddressOwner, HostAddress, Interface, InterfaceVip};
 use crate::model::traffic_rules::RestrictedPorts;
 use crate::wire::nftables::{Batch, TableKind, TableName};
 use ipnet::IpNet;
@@ -98,5 +101,42 @@ fn address_of_a_deleted_service_keeps_its_ports_until_it_is_removed() {
     let (before, plan) = (rules(2), TrafficRules::default());
     let rules = FilterRules::new([vip(0)], &plan, &before);
     assert_eq!(rules.open_ports, [(vip(0), tcp([1, 2]))].into());
+    assert_eq!(rules.restricted_ports, [(vip(0), restricted(2, 1))].into());
+    assert_eq!(rules.uplinks, before.uplinks);
     assert!(FilterRules::new([], &plan, &rules).is_empty());
+}
+
+#[test]
+fn addresses_of_other_programs_and_of_the_control_plane_are_not_filtered() {
+    let [ours, wanted, control_plane, of_keepalived, kept_for_ipvs, anycast, of_kube_proxy] =
+        [0, 1, 2, 3, 4, 5, 6].map(vip);
+    let addresses = [
+        ("eth0", ours, AddressOwner::ThisProgram, true),
+        ("eth0", control_plane, AddressOwner::ThisProgram, true),
+        ("eth0", of_keepalived, AddressOwner::OtherProgram, false),
+        ("lo", kept_for_ipvs, AddressOwner::OtherProgram, true),
+        ("lo", anycast, AddressOwner::OtherProgram, false),
+        ("kube-ipvs0", of_kube_proxy, AddressOwner::OtherProgram, false),
+        ("kube-ipvs0", ours, AddressOwner::OtherProgram, false),
+    ];
+    let mut network = HostNetwork::default();
+    for (index, name) in (1..).zip(["lo", "eth0", "kube-ipvs0"]) {
+        let interface = Interface { name: name.parse().unwrap(), index, mac: None, carrier: true };
+        network.apply(NetworkEvent::InterfaceUpdated(interface));
+    }
+    for (name, vip, owner, is_temporary) in addresses {
+        network.apply(NetworkEvent::AddressUpdated(HostAddress {
+            interface: name.parse().unwrap(),
+            ip: vip.ip(),
+            prefix_len: 128,
+            owner,
+            is_temporary,
+            is_permanent: !is_temporary,
+        }));
+    }
+    let on_eth0 = |vip| InterfaceVip { interface: "eth0".parse().unwrap(), vip };
+    let to_add = [wanted, of_keepalived].map(on_eth0).into();
+    let interfaces = wanted_fences(&BTreeMap::new(), &to_add, &network);
+    let added = added_vips(&interfaces, &[control_plane.ip()].into(), &network);
+    assert_eq!(added, [ours, wanted, kept_for_ipvs].into());
 }
