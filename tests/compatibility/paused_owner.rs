@@ -12,7 +12,7 @@ use tests::segment::echo_clients::connect;
 #[tokio::test]
 async fn set_of_addresses_that_await_their_owner_matches_recording() -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(2).await?;
-    let web = segment.expose("web", &[ipv4(100)], segment.nodes()).await?;
+    let web = segment.expose_with_echo("web", &[ipv4(100)], segment.nodes()).await?;
     segment.translate_like_kube_proxy(&[ipv4(100)]).await?;
     segment.start_announcer("n1", &[])?;
     web.await_no_problem(LATER).await?;

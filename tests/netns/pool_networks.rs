@@ -7,7 +7,7 @@
 
 use crate::dhcp::fixture::{shell, succeeds};
 use anyhow::{Context, Result};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use tests::cluster::{LATER, SOON, wait};
 use tests::e2e_hosts::{ipv4, ipv6};
@@ -77,6 +77,11 @@ async fn second_network() -> Result<(BareSegment, TcpListener)> {
     Ok((segment, server))
 }
 
+/// Returns the part of the Service with the ports of the pod and of the node itself.
+fn ports() -> Value {
+    json!({"spec": {"ports": [{"name": "pod", "port": POD_PORT}, {"name": "node", "port": ECHO}]}})
+}
+
 /// Waits until the pod and the node itself answer at all `vips`.
 async fn await_answers(segment: &BareSegment, vips: &[IpAddr]) -> Result<()> {
     for vip in vips {
@@ -115,7 +120,7 @@ async fn return_traffic_leaves_by_the_gateway_until_the_pool_is_removed() -> Res
     let vips: [IpAddr; 2] = [VIPS[0].parse()?, VIPS[1].parse()?];
     segment.api.set_pools(&json!({"pool-dmz": POOL})).await?;
     segment.start_announcers(&[])?;
-    let service = segment.expose("web", &vips, segment.nodes()).await?;
+    let service = segment.expose_with("web", &vips, segment.nodes(), &ports()).await?;
     await_answers(&segment, &vips).await?;
     service.event("ConnectionsNotKept", LATER).await?;
     let shown = shell(&segment, "n1", SHOW).await?;
@@ -169,6 +174,6 @@ async fn answers_from_other_nodes_leave_by_a_gateway_on_the_default_interface() 
     segment.api.set_pools(&json!({"pool-dmz": pool})).await?;
     segment.start_announcers(&[])?;
     let vips: [IpAddr; 2] = [VIPS[0].parse()?, VIPS[1].parse()?];
-    segment.expose("web", &vips, segment.nodes()).await?;
+    segment.expose_with("web", &vips, segment.nodes(), &ports()).await?;
     await_answers(&segment, &vips).await
 }

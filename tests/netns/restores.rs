@@ -152,7 +152,8 @@ async fn move_in_the_waiting_cluster_never_takes_the_address() -> Result<()> {
     let manifest = NewService::called("shop").annotated(LOADBALANCER_IPS, &address.to_string());
     lab.test.create(NAMESPACE, manifest).await?;
     lab.await_answers_by(address, &[TEST_NODE]).await?;
-    let waiting = lab.segment.expose("shop", &[address], &PRODUCTION.map(str::to_owned)).await?;
+    let waiting =
+        lab.segment.expose_with_echo("shop", &[address], &PRODUCTION.map(str::to_owned)).await?;
     waiting.becomes("a conflict", LATER, |now| annotation(now, PROBLEM).map(drop)).await?;
     // Both nodes have seen that condition when they serve a later Service.
     let (_, later) = lab.serve_in_production("later").await?;
@@ -177,7 +178,8 @@ async fn green_waits_for_a_fixed_address_through_a_move_in_blue_and_takes_it_whe
     lab.start_production(&[])?;
     lab.start_test_cluster(&[]).await?;
     let address = ipv4(50);
-    let blue = lab.segment.expose("shop", &[address], &PRODUCTION.map(str::to_owned)).await?;
+    let blue =
+        lab.segment.expose_with_echo("shop", &[address], &PRODUCTION.map(str::to_owned)).await?;
     lab.await_answers_by(address, &PRODUCTION).await?;
     let recorder = AddressRecorder::start(&lab.segment, &[address]).await?;
     let mut clients = EchoClients::default();

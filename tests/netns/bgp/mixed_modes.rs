@@ -75,7 +75,7 @@ async fn arp_and_ecmp_services_keep_their_connections_on_one_interface() -> Resu
     let _router =
         Router::start(Program::Frr, |program| segment.on("router", program), &peers).await?;
     segment.translate_like_kube_proxy(&[LAYER2, ROUTED]).await?;
-    let lan = segment.expose("lan", &[LAYER2], &nodes).await?;
+    let lan = segment.expose_with_echo("lan", &[LAYER2], &nodes).await?;
     segment.start_announcers(&[HELLOS])?;
     lan.addresses().await?;
     segment.settled().await?;
@@ -88,7 +88,7 @@ async fn arp_and_ecmp_services_keep_their_connections_on_one_interface() -> Resu
         "peer-router": format!("{{address: gateway, as: {THEIRS}, local-as: {OURS}}}"),
     });
     segment.api.set_pools(&pools).await?;
-    segment.expose("public", &[ROUTED], &nodes).await?;
+    segment.expose_with_echo("public", &[ROUTED], &nodes).await?;
     next_hops_in_kernel(|program| segment.on("router", program), ROUTED, 2, SOON).await?;
     for node in &nodes {
         let rules = rules_with(&segment, node, "dup to").await?;
@@ -115,8 +115,8 @@ async fn layer2_pool_of_a_bgp_process_is_fenced_and_outlives_a_restart() -> Resu
     let nodes = segment.nodes().to_vec();
     let pools = json!({"pool-lan": "{addresses: 198.18.0.96/28, announce: layer2}"});
     segment.api.set_pools(&pools).await?;
-    segment.expose("lan", &[LAYER2], &nodes).await?;
-    segment.expose("public", &[ROUTED], &nodes).await?;
+    segment.expose_with_echo("lan", &[LAYER2], &nodes).await?;
+    segment.expose_with_echo("public", &[ROUTED], &nodes).await?;
     // No BGP daemon runs on the router: the layer 2 address needs no session.
     let peers = format!("198.18.0.1:{THEIRS}");
     let own_as = OURS.to_string();
@@ -125,7 +125,7 @@ async fn layer2_pool_of_a_bgp_process_is_fenced_and_outlives_a_restart() -> Resu
         ("vip_hello_interval", "450ms"),
         ("vip_arp", "false"),
         ("vip_leaderelection", "false"),
-        // Then the fence is the only table.
+        // Then the fence is the only table of the family netdev.
         ("vip_keep_connections", "false"),
         ("bgp_enable", "true"),
         ("bgp_as", own_as.as_str()),
@@ -135,8 +135,11 @@ async fn layer2_pool_of_a_bgp_process_is_fenced_and_outlives_a_restart() -> Resu
     segment.start_announcer("n1", &settings)?;
     await_long_lifetime(&segment, LAYER2).await?;
     await_long_lifetime(&segment, ROUTED).await?;
-    let rules = rules_with(&segment, "n1", &LAYER2.to_string()).await?;
-    ensure!(!rules.contains(&ROUTED.to_string()), "the routed address is fenced: {rules}");
+    let rules = rules_with(&segment, "n1", "update @live").await?;
+    let fences = rules.split("table ").filter(|table| table.starts_with("netdev "));
+    let fences: String = fences.collect();
+    ensure!(fences.contains(&LAYER2.to_string()), "the layer 2 address is not fenced: {rules}");
+    ensure!(!fences.contains(&ROUTED.to_string()), "the routed address is fenced: {rules}");
     let mut clients = EchoClients::default();
     clients.open(&segment, "client", &[LAYER2], 1).await?;
 

@@ -63,6 +63,7 @@ async fn upstream_lease_is_kept_and_shared_until_last_service_goes() -> Result<(
         (ipv4(117), MAC)
     );
     first.delete().await?;
+    second.change(&json!({"spec": {"ports": [{"port": 80}]}})).await?;
     named.delete().await?;
     server.logs(&["DHCPRELEASE"], 1).await?;
     served_at(&segment, ipv4(117), MAC).await?;

@@ -77,7 +77,7 @@ async fn dhcpv6_lease_outlasts_a_lost_uplink_and_follows_a_new_prefix() -> Resul
     let server = DhcpServer::dnsmasq_with_ranges(&segment, HOME_RANGES).await?;
     // A lease that changes its holder is confirmed, which the counts below would show.
     segment.settled().await?;
-    let web = expose(&segment, "web", BOTH, &[]).await?;
+    let web = segment.expose_with_echo("web", BOTH, segment.nodes()).await?;
     let ipv4 = served_in(&segment, &web, "198.18.0.0/24").await?;
     let old = served_in(&segment, &web, &format!("{OLD}/64")).await?;
     let mut clients = EchoClients::default();

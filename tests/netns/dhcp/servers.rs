@@ -101,7 +101,7 @@ async fn isc_dhcpd_lease_works_with_per_service_election() -> Result<()> {
 async fn connections_to_leased_addresses_survive_restart_and_cordon() -> Result<()> {
     let mut segment = start(&[]).await?;
     let server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping").await?;
-    let service = expose(&segment, "web", BOTH, &[]).await?;
+    let service = segment.expose_with_echo("web", BOTH, segment.nodes()).await?;
     let addresses = leased(&service, 2).await?;
     let mac = record(&service).await?.mac.to_string();
     segment.translate_like_kube_proxy(&addresses).await?;

@@ -131,7 +131,8 @@ async fn exchange_datagrams(
 
 #[tokio::test]
 async fn pods_of_all_nodes_reach_a_port_of_the_host_at_their_own_vip() -> Result<()> {
-    let (scene, _service, pods) = Scene::start(&[]).await?;
+    let (scene, service, pods) = Scene::start(&[]).await?;
+    service.change(&annotated(&[("ignore-service-security", "true")])).await?;
     let owner = scene.owner(&NODES).await?;
     let host_port = Server::listen(&scene.segment, owner, 8443)?;
     for vip in VIPS {

@@ -30,7 +30,7 @@ async fn stage_of(nodes: usize) -> Result<(BareSegment, Watch)> {
 async fn stage_on(mut segment: BareSegment) -> Result<(BareSegment, Watch)> {
     segment.start_announcers(&[])?;
     let addresses = [ipv4(100), ipv6(100)];
-    segment.expose("web", &addresses, segment.nodes()).await?;
+    segment.expose_with_echo("web", &addresses, segment.nodes()).await?;
     let watch = Watch::start(&segment, &addresses).await;
     let watch = watch.with_context(|| format!("they said:\n{}", segment.last_lines()))?;
     Ok((segment, watch))

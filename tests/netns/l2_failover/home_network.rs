@@ -84,7 +84,7 @@ async fn deprecated_prefix_warns_and_withdraws_nothing() -> Result<()> {
     segment.ip("n1", &old_privacy_address).await?;
     segment.start_announcers(&[])?;
     let vips = [ipv4(100), vip_in(OLD)?];
-    let web = segment.expose("web", &vips, segment.nodes()).await?;
+    let web = segment.expose_with_echo("web", &vips, segment.nodes()).await?;
     web.addresses_within(LATER).await?;
     web.await_no_problem(LATER).await?;
     ensure_no_problem(&segment, "n1", &["subnet", "prefix"]).await?;
@@ -126,9 +126,9 @@ async fn node_with_a_host_address_knows_its_prefix_by_the_route() -> Result<()> 
     );
     segment.ip("n1", &addresses).await?;
     segment.start_announcers(&[])?;
-    let outside = segment.expose("outside", &[vip_in(NEW)?], segment.nodes()).await?;
+    let outside = segment.expose_with_echo("outside", &[vip_in(NEW)?], segment.nodes()).await?;
     for (name, prefix) in [("by-route", OLD), ("by-permanent-address", BY_HAND)] {
-        let service = segment.expose(name, &[vip_in(prefix)?], segment.nodes()).await?;
+        let service = segment.expose_with_echo(name, &[vip_in(prefix)?], segment.nodes()).await?;
         service.addresses_within(LATER).await?;
         service.await_no_problem(LATER).await?;
     }
@@ -150,7 +150,7 @@ async fn doctor_names_the_default_route_that_forwarding_has_removed() -> Result<
     shell(&segment, "n1", forward).await?;
     segment.start_announcers(&[])?;
     let vip = vip_in(OLD)?;
-    segment.expose("web", &[vip], segment.nodes()).await?;
+    segment.expose_with_echo("web", &[vip], segment.nodes()).await?;
     Reach::ping(&segment, vip)?.first_answer(LATER).await?;
     let way_back = shell(&segment, "n1", "ip -6 route get fd98:19:1::2").await;
     ensure!(way_back.is_err(), "the node can answer the far client: {way_back:?}");
@@ -182,7 +182,7 @@ async fn doctor_names_the_second_interface_of_the_owner_and_still_finds_a_confli
     }
     segment.start_announcers(&[])?;
     let vip = ipv4(100);
-    segment.expose("web", &[vip], segment.nodes()).await?.addresses_within(LATER).await?;
+    segment.expose_with_echo("web", &[vip], segment.nodes()).await?.addresses_within(LATER).await?;
     segment.settled().await?;
     let owner = only_holder(&segment, vip).await?;
     let standby = if owner == "n1" { "n2" } else { "n1" };

@@ -106,7 +106,7 @@ async fn renamed_daemon_set_takes_its_addresses_and_leaves_those_of_the_static_p
     const STATIC_POD: &str = "n1/cp";
     let mut segment = BareSegment::with_slow_hellos(1).await?;
     let _api_server = open_api_server(&segment)?;
-    segment.expose("web", &WEB, segment.nodes()).await?;
+    segment.expose_with_echo("web", &WEB, segment.nodes()).await?;
     segment.start_announcer(STATIC_POD, &control_plane("false"))?;
     segment.start_announcer(NODE, &[("instance_name", "first")])?;
     await_api_with(&segment, "cp", MARK_OF_CP).await?;

@@ -33,7 +33,7 @@ async fn services_stay_off_machines_that_join_or_leave() -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(3).await?;
     let nodes: Api<Node> = Api::all(segment.api.client.clone());
     let label = json!({"metadata": {"labels": {EXCLUDE_NODE_LABEL: ""}}});
-    segment.expose("web", &[VIP], segment.nodes()).await?;
+    segment.expose_with_echo("web", &[VIP], segment.nodes()).await?;
     segment.translate_like_kube_proxy(&[VIP]).await?;
     segment.change_node("n2", &label).await?;
     nodes.delete("n3", &DeleteParams::default()).await?;
@@ -64,7 +64,7 @@ async fn services_stay_off_machines_that_join_or_leave() -> Result<()> {
 async fn update_of_excluded_nodes_moves_nothing() -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(2).await?;
     let label = json!({"metadata": {"labels": {EXCLUDE_NODE_LABEL: ""}}});
-    segment.expose("web", &[VIP, VIP6], segment.nodes()).await?;
+    segment.expose_with_echo("web", &[VIP, VIP6], segment.nodes()).await?;
     for node in ["n1", "n2"] {
         segment.change_node(node, &label).await?;
         segment.start_announcer(node, &[])?;
@@ -90,7 +90,7 @@ async fn update_of_excluded_nodes_moves_nothing() -> Result<()> {
 #[tokio::test]
 async fn node_with_a_wrong_name_is_healthy() -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(1).await?;
-    segment.expose("web", &[VIP], segment.nodes()).await?;
+    segment.expose_with_echo("web", &[VIP], segment.nodes()).await?;
     segment.start_announcer("n1", &[("vip_nodename", "n1.example.com")])?;
     await_owner(&segment, VIP, "n1").await?;
     await_health(&segment, "n1", "healthy").await

@@ -6,8 +6,8 @@ use serde_json::json;
 use socket2::{Domain, Protocol, Socket, Type};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU16, Ordering};
-use tests::cluster::service::TestService;
-use tests::cluster::{LATER, SOON, wait};
+use tests::cluster::service::{TestService, echo_ports};
+use tests::cluster::{LATER, SOON, merge, wait};
 use tests::e2e_hosts::{CLIENT, NODES, ipv4, ipv6};
 use tests::l2_cluster::BareSegment;
 use tests::lan::netns_socket::on_host;
@@ -27,8 +27,9 @@ const TURNED_OFF: &str = "forwarding is off";
 /// Three announcers; n1 owns the addresses.
 async fn start() -> Result<BareSegment> {
     let mut segment = BareSegment::with_slow_hellos(NODES.len()).await?;
-    segment.expose("web", &VIPS, segment.nodes()).await?;
-    let flush = json!({"metadata": {"annotations": {"kube-vip.io/flush-conntrack": "true"}}});
+    segment.expose_with_echo("web", &VIPS, segment.nodes()).await?;
+    let mut flush = json!({"metadata": {"annotations": {"kube-vip.io/flush-conntrack": "true"}}});
+    merge(&mut flush, &echo_ports(80));
     segment.expose_with("flushed", &[FLUSHED], segment.nodes(), &flush).await?;
     segment.translate_like_kube_proxy(&[VIPS[0], VIPS[1], FLUSHED]).await?;
     segment.start_announcers(&[])?;
@@ -189,8 +190,8 @@ async fn set_policy(
 #[tokio::test]
 async fn edit_moves_an_address_only_if_it_must_and_keeps_its_connections() -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(NODES.len()).await?;
-    let web = segment.expose("web", &VIPS, segment.nodes()).await?;
-    let other = segment.expose("other", &[FLUSHED], segment.nodes()).await?;
+    let web = segment.expose_with_echo("web", &VIPS, segment.nodes()).await?;
+    let other = segment.expose_with_echo("other", &[FLUSHED], segment.nodes()).await?;
     segment.translate_like_kube_proxy(&VIPS).await?;
     segment.start_announcers(&[])?;
     move_to(&segment, "n1").await?;
@@ -229,6 +230,13 @@ async fn former_owner_keeps_its_vips_local_for_ipvs_only_with_strict_arp() -> Re
     let [ipv4, ipv6, flushed] =
         [VIPS[0], VIPS[1], FLUSHED].map(|vip| on_loopback.contains(&format!(" {vip}/")));
     ensure!(ipv4 && ipv6 && !flushed, "{on_loopback}");
+    wait::answer("the port filter of the addresses on lo", SOON, || async {
+        let rules = run_on(&segment, "n1", "nft list ruleset inet").await?;
+        let is_filtered = |vip: IpAddr| rules.contains(&format!("{vip} . tcp . 80"));
+        ensure!(VIPS.into_iter().all(is_filtered) && !is_filtered(FLUSHED), "{rules}");
+        Ok(())
+    })
+    .await?;
     clients.ensure_kept("a move to n2").await?;
     move_to(&segment, "n3").await?;
     let on_loopback = run_on(&segment, "n2", "ip -oneline address show dev lo dynamic").await?;

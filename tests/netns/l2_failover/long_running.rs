@@ -103,7 +103,10 @@ async fn service_clients_cannot_reach_status_or_metrics() -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(1).await?;
     let nodes = segment.nodes().to_vec();
     segment.start_announcers(&[])?;
-    segment.expose("web", &[ipv4(100)], &nodes).await?.address().await?;
+    // Otherwise the port filter closes the port.
+    let open =
+        json!({"metadata": {"annotations": {"kube-vip.io/ignore-service-security": "true"}}});
+    segment.expose_with("web", &[ipv4(100)], &nodes, &open).await?.address().await?;
     for (path, part) in [("/status", "default/web"), ("/metrics", "kube_vip_build")] {
         ensure!(
             page(&segment, ipv4(11), path).await?.contains(part),

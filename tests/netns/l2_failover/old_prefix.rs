@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Service;
 use serde_json::json;
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
-use tests::cluster::service::TestService;
+use tests::cluster::service::{TestService, echo_ports};
 use tests::cluster::{LATER, wait};
 use tests::e2e_hosts::{CLIENT, ipv4};
 use tests::l2_cluster::BareSegment;
@@ -24,7 +24,8 @@ async fn expose_local(
     nodes: &[&str],
 ) -> Result<TestService> {
     let in_old_prefix = Ipv6Addr::new(0x2001, 0xdb8, 0xa, 0, 0, 0, 0, number.into());
-    let local = json!({"spec": {"externalTrafficPolicy": "Local"}});
+    let mut local = json!({"spec": {"externalTrafficPolicy": "Local"}});
+    tests::cluster::merge(&mut local, &echo_ports(80));
     segment.expose_with(name, &[ipv4(number), in_old_prefix.into()], &names(nodes), &local).await
 }
 

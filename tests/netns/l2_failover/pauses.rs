@@ -27,7 +27,7 @@ pub(super) fn ensure_no_takeover(segment: &mut BareSegment, node: &str) -> Resul
 #[tokio::test]
 async fn pause_of_the_owner_moves_nothing_also_beside_the_last_release() -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(3).await?;
-    let _web = segment.expose("web", &VIPS, segment.nodes()).await?;
+    let _web = segment.expose_with_echo("web", &VIPS, segment.nodes()).await?;
     segment.start_announcer("n1", &[])?;
     await_owner(&segment, VIPS[1], "n1").await?;
     segment.start_announcer("n2", &[])?;
@@ -97,7 +97,7 @@ async fn pause_machine_until_replaced(segment: &mut BareSegment, address: IpAddr
 /// Without a `release`, the successor has today's program.
 async fn keep_idle_connection_through_a_pause(release: Option<&str>) -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(2).await?;
-    segment.expose("web", &VIPS, segment.nodes()).await?;
+    segment.expose_with_echo("web", &VIPS, segment.nodes()).await?;
     segment.translate_like_kube_proxy(&VIPS).await?;
     segment.start_announcer("n1", &[])?;
     await_owner(&segment, VIPS[0], "n1").await?;
@@ -137,7 +137,7 @@ async fn control_plane_resets_its_clients_when_it_was_replaced_during_a_pause() 
 #[tokio::test]
 async fn pages_of_the_program_are_locked_once_they_are_used() -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(1).await?;
-    let _web = segment.expose("web", &VIPS, segment.nodes()).await?;
+    let _web = segment.expose_with_echo("web", &VIPS, segment.nodes()).await?;
     segment.start_announcer("n1", &[])?;
     await_owner(&segment, VIPS[0], "n1").await?;
 

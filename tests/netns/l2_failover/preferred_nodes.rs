@@ -30,7 +30,7 @@ async fn await_owner(segment: &BareSegment, node: &str, deadline: Duration) -> R
 async fn preferred_node_takes_its_address_back_after_a_minute_and_connections_stay() -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(2).await?;
     segment.api.set_pools(&json!({"pool-edge": POOL})).await?;
-    segment.expose("web", &VIPS, segment.nodes()).await?;
+    segment.expose_with_echo("web", &VIPS, segment.nodes()).await?;
     segment.translate_like_kube_proxy(&VIPS).await?;
     segment.start_announcer("n1", &[])?;
     await_owner(&segment, "n1", LATER).await?;

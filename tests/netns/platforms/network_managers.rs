@@ -146,7 +146,7 @@ async fn own_address_is_first_after_reconfiguration(manager: Manager) -> Result<
 
     let (vips, nodes) = ([ipv4(100), ipv4(101)], segment.nodes().to_vec());
     let class = serde_json::json!({"spec": {"loadBalancerClass": "example.com/second"}});
-    segment.expose("first", &vips[..1], &nodes).await?;
+    segment.expose_with_echo("first", &vips[..1], &nodes).await?;
     segment.expose_with("second", &vips[1..], &nodes, &class).await?;
     segment.start_announcer("n1", &[])?;
     let second = [

@@ -121,7 +121,7 @@ async fn longest_gap(lan: &Lan, event: impl Future<Output = Result<()>>) -> Resu
 /// Units stand for the kubelet and for containers. `order` is a property of that of kube-vip.
 async fn reboot_owner(order: &str) -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(2).await?;
-    segment.expose("web", &[VIP], segment.nodes()).await?;
+    segment.expose_with_echo("web", &[VIP], segment.nodes()).await?;
     segment.translate_like_kube_proxy(&[VIP]).await?;
     let machine = Machine::make(&segment).await?;
     let mut flatten = segment.api.kubectl(&["config", "view", "--flatten", "--kubeconfig"]);

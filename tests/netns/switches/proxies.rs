@@ -61,7 +61,7 @@ async fn fails_over_while_the_switch_answers(lan: &Lan) -> Result<()> {
 #[tokio::test]
 async fn service_fails_over_while_the_switch_answers_for_the_lost_owner() -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(3).await?;
-    segment.expose("web", &[VIP], segment.nodes()).await?;
+    segment.expose_with_echo("web", &[VIP], segment.nodes()).await?;
     segment.start_announcers(&[])?;
     fails_over_while_the_switch_answers(&segment).await
 }
@@ -75,8 +75,8 @@ async fn peers_fail_over_while_the_switch_answers_for_the_lost_owner() -> Result
 
 async fn only_the_free_address_is_installed(segment: &mut BareSegment) -> Result<()> {
     let log = AddressLog::start(segment)?;
-    let free = segment.expose("free", &[VIP], segment.nodes()).await?;
-    let taken = segment.expose("taken", &[TAKEN], segment.nodes()).await?;
+    let free = segment.expose_with_echo("free", &[VIP], segment.nodes()).await?;
+    let taken = segment.expose_with_echo("taken", &[TAKEN], segment.nodes()).await?;
     segment.start_announcers(&[])?;
     taken.event("AddressConflict", LATER).await?;
     log.placed(VIP).await?;

@@ -19,6 +19,14 @@ pub(crate) const ECHO_PORT: u16 = 8081;
 
 pub use crate::segment::echo_clients::ECHO;
 
+/// Returns the part of a Service with the ports `web` and [`ECHO`].
+#[must_use]
+pub fn echo_ports(web: u16) -> Value {
+    let web = json!({"name": "web", "port": web, "targetPort": BACKEND_PORT});
+    let echo = json!({"name": "echo", "port": ECHO, "targetPort": ECHO_PORT});
+    json!({"spec": {"ports": [web, echo]}})
+}
+
 /// A Service that is to be made.
 #[derive(Debug, Clone)]
 pub struct NewService {
@@ -44,9 +52,8 @@ impl NewService {
     /// With a second port, where its backends repeat what they are told: the echo port.
     #[must_use]
     pub fn with_echo(self) -> Self {
-        let web = json!({"name": "web", "port": self.port, "targetPort": BACKEND_PORT});
-        let echo = json!({"name": "echo", "port": ECHO, "targetPort": ECHO_PORT});
-        self.with(&json!({"spec": {"ports": [web, echo]}}))
+        let ports = echo_ports(self.port);
+        self.with(&ports)
     }
 
     /// With this annotation.

@@ -1,7 +1,7 @@
 //! Nodes, Services and their endpoints, written as kubelets and controllers would.
 
 use super::BareSegment;
-use crate::cluster::service::{NewService, TestService};
+use crate::cluster::service::{NewService, TestService, echo_ports};
 use anyhow::Result;
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -27,7 +27,20 @@ impl BareSegment {
         self.expose_with(name, addresses, nodes, &json!({})).await
     }
 
-    /// The same with `change` merged into the Service.
+    /// The same with the echo port, too.
+    ///
+    /// # Errors
+    /// The API server refuses.
+    pub async fn expose_with_echo(
+        &self,
+        name: &str,
+        addresses: &[IpAddr],
+        nodes: &[String],
+    ) -> Result<TestService> {
+        self.expose_with(name, addresses, nodes, &echo_ports(80)).await
+    }
+
+    /// The same as [`Self::expose`] with `change` merged into the Service.
     ///
     /// # Errors
     /// The API server refuses.
