@@ -6,7 +6,7 @@ use announcer_core::model::bgp_peer::{DEFAULT_HOLD_TIME, PeerConfig, UpdateSourc
 use announcer_core::model::config::Config;
 use announcer_core::model::interface::{InterfaceName, InterfaceVip};
 use announcer_core::model::problems::{NodeError, Warnings};
-use announcer_core::model::traffic_rules::{OpenPorts, RestrictedPorts};
+use announcer_core::model::traffic_rules::{OpenPorts, RestrictedPorts, TrafficRules};
 use announcer_core::model::vip_groups::{EligibleNodes, VipGroups};
 use announcer_core::planner::{Plan, StatusUpdate};
 use announcer_core::pool_networks::plan::NetworkPlan;
@@ -92,8 +92,6 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         "incomplete": incomplete,
         "routesIncomplete": routes_incomplete,
         "withdrawStaleRoutes": withdraw_stale_routes,
-        "openPorts": by_text(&traffic.open_ports, open_ports),
-        "flushConntrack": texts(&traffic.flush_conntrack),
         "peers": peers.collect::<BTreeMap<_, _>>(),
         "routes": by_text(routes, |attributes| route(attributes)),
         "draining": texts(draining_routes),
@@ -124,13 +122,18 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
     view.extend(vlans_and_gateways(networks));
     view.insert("withheldVips".to_owned(), json!(texts(withheld_vips.keys())));
     view.insert("configuredElsewhere".to_owned(), json!(texts(attached_elsewhere.iter())));
-    view.insert(
-        "restrictedPorts".to_owned(),
-        by_text(&traffic.restricted_ports, |all| restricted_ports(all)),
-    );
+    view.extend(traffic_rules(traffic));
     view.insert("answersPing".to_owned(), json!(texts(ping_addresses.iter())));
     view.insert("soleVips".to_owned(), json!(texts(sole_vips)));
     view
+}
+
+fn traffic_rules(rules: &TrafficRules) -> Map<String, Value> {
+    object(json!({
+        "openPorts": by_text(&rules.open_ports, open_ports),
+        "restrictedPorts": by_text(&rules.restricted_ports, |all| restricted_ports(all)),
+        "flushConntrack": texts(&rules.flush_conntrack),
+    }))
 }
 
 /// Shows the VLANs, and the addresses whose return traffic goes to a gateway.

@@ -50,7 +50,7 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
     let without = *medians.first().context("no variant")?;
     let mut table = Table::new("Time to open and close a connection", &["median", "added"]);
     for ((name, ..), time) in variants.iter().zip(medians) {
-        table.line(name, Unit::Microseconds, &[time, time - without]);
+        table.line(*name, Unit::Microseconds, &[time, time - without]);
     }
     report.add(table);
     Ok(())

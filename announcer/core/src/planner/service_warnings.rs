@@ -71,18 +71,14 @@ pub(super) fn warnings(
             if matches!(reason, NotAnnouncedReason::HostAddress(_))
                 && (is_needed_here() || is_prober_for(service, planner_state, config))
             {
-                add(
-                    service,
-                    &mut not_announced_warning(service, reason, state, config).into_iter(),
-                );
+                let warning = not_announced_warning(service, reason, state, config);
+                add(service, &mut warning.into_iter());
             }
         }
         for eligible in &classified.without_endpoints {
             if eligible.probed_by == ProbedBy::ThisNode {
-                add(
-                    eligible.service,
-                    &mut in_use_warning(eligible, &probe_rule, state).into_iter(),
-                );
+                let warning = in_use_warning(eligible, &probe_rule, state);
+                add(eligible.service, &mut warning.into_iter());
             }
         }
     }

@@ -109,8 +109,8 @@ fn node_without_the_subnet_publishes_only_after_another() {
 }
 
 fn prober_of_b(leases: &SubnetLeases) -> Option<NodeName> {
-    let known = leases.known_subnets(&OwnSubnets { is_for_probes: true, ..own(A) }).unwrap();
-    known.probers().of("198.51.100.10".parse().unwrap()).cloned()
+    let known = leases.known_subnets(&OwnSubnets { is_for_probes: true, ..own(A) })?;
+    known.probers().of("198.51.100.10".parse().ok()?).cloned()
 }
 
 #[test]
