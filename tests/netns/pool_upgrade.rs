@@ -150,10 +150,11 @@ impl Lab {
     }
 
     async fn create_services(&mut self) -> Result<()> {
-        let from = |pool: &str| NewService::called(pool).annotated(POOL, pool);
+        let from = |pool: &str| NewService::called(pool).with_echo().annotated(POOL, pool);
         let dual_stack = json!({"spec": {"ipFamilyPolicy": "RequireDualStack"}});
         let dmz = self.create(from("dmz").with(&dual_stack)).await?;
-        let shared = self.create(NewService::called("smtp").annotated(SHARING_KEY, "mail")).await?;
+        let smtp = NewService::called("smtp").with_echo().annotated(SHARING_KEY, "mail");
+        let shared = self.create(smtp).await?;
         let imap = NewService::called("imap").port(143).annotated(SHARING_KEY, "mail");
         ensure!(self.create(imap).await? == shared, "one sharing key has two addresses");
         let both = self.create(from("both")).await?;
