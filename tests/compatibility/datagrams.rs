@@ -3,9 +3,10 @@
 
 use crate::facts::{Facts, files, read_json, recording, write};
 use crate::host::{frames, octets};
-use announcer_core::dsr::message::{self, Body, Message};
+use announcer_core::dsr::message::{Body, Message};
 use announcer_core::election::frame::{self, HelloKey};
 use announcer_core::model::hello::Hello;
+use announcer_core::wire::dsr;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -50,7 +51,7 @@ impl Datagrams {
     }
 
     pub(crate) fn dsr_messages(&self) -> Result<Vec<Message>> {
-        self.payloads(&message::MAGIC)?.iter().map(|payload| decode_message(payload)).collect()
+        self.payloads(&dsr::MAGIC)?.iter().map(|payload| decode_message(payload)).collect()
     }
 
     /// Writes the last hello of each node into `signed-hellos/NAME.json`.
@@ -80,7 +81,7 @@ impl Datagrams {
     /// Writes the last message of each kind into `dsr-messages.json`.
     pub(crate) fn record_dsr_messages(&self) -> Result<()> {
         let mut by_kind = BTreeMap::new();
-        for payload in self.payloads(&message::MAGIC)? {
+        for payload in self.payloads(&dsr::MAGIC)? {
             let message = decode_message(&payload)?;
             let entry = json!({"payload": hex(&payload), "meaning": message_meaning(&message)});
             by_kind.insert(kind(&message), entry);

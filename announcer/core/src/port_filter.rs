@@ -11,9 +11,8 @@ pub mod options;
 pub mod planning;
 pub mod table;
 
-use crate::fence::WantedFences;
 use crate::model::host_network::HostNetwork;
-use crate::model::interface::InterfaceName;
+use crate::model::interface::{InterfaceName, InterfaceVip};
 use crate::model::traffic_rules::{OpenPorts, RestrictedPortsByVip, TrafficRules};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -79,14 +78,14 @@ impl FilterRules {
     }
 }
 
-/// Returns the addresses that kube-vip has put on this node for Services, or is about to. `interfaces` has those that it owns or wants.
+/// Returns the addresses that kube-vip has put on this node for Services, or is about to because they are `wanted`.
 #[must_use]
 pub fn added_vips(
-    interfaces: &WantedFences,
+    wanted: &BTreeSet<InterfaceVip>,
     control_plane: &BTreeSet<IpAddr>,
     network: &HostNetwork,
 ) -> BTreeSet<Vip> {
-    let mut added = BTreeSet::new();
+    let mut added: BTreeSet<_> = network.our_addresses().map(|address| address.ip).collect();
     let mut of_other_programs = BTreeSet::new();
     for address in network.other_addresses() {
         if !address.may_be_vip() {
@@ -96,9 +95,10 @@ pub fn added_vips(
             added.insert(address.ip);
         }
     }
-    for (name, interface) in interfaces {
-        let addresses = interface.addresses.iter().copied();
-        added.extend(addresses.filter(|ip| !of_other_programs.contains(&(name, *ip))));
+    for InterfaceVip { interface, vip } in wanted {
+        if !of_other_programs.contains(&(interface, vip.ip())) {
+            added.insert(vip.ip());
+        }
     }
     added.difference(control_plane).filter_map(|ip| Vip::new(*ip).ok()).collect()
 }

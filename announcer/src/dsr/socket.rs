@@ -7,12 +7,13 @@ use crate::net::packet_socket::bpf::{
     VLAN_TAG, VLAN_TAG_PRESENT,
 };
 use crate::net::packet_socket::{PacketSocket, ReceiveFrameError};
-use announcer_core::dsr::message::{self, Key, Message};
+use announcer_core::dsr::message::{Key, Message};
 use announcer_core::dsr::{Input, Output, Route};
 use announcer_core::election::frame::headers::{MULTICAST_GROUP, MULTICAST_MAC};
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::interface_input::InterfaceInput;
 use announcer_core::wire::arp::ArpMessage;
+use announcer_core::wire::dsr;
 use announcer_core::wire::ethernet::{EtherType, Header};
 use announcer_core::wire::ndp::{self, NdpMessage};
 use announcer_core::wire::udp;
@@ -146,7 +147,7 @@ impl DsrSocket {
         };
         let payload = message.encode(self.key.as_ref());
         let (ether_type, packet) =
-            udp::encode((from, self.port).into(), (to, self.port).into(), message::TTL, &payload)?;
+            udp::encode((from, self.port).into(), (to, self.port).into(), dsr::TTL, &payload)?;
         Some([Header { destination, source, ether_type }.encode().as_slice(), &packet].concat())
     }
 
@@ -193,7 +194,7 @@ fn bpf_program(port: u16) -> [SockFilter; 27] {
         instruction(JUMP_IF_EQUAL, 0, 4, EtherType::IPV4.0.into()),
         // IPv4: TTL and protocol, and the port behind a header without options.
         instruction(LOAD_HALF, 0, 0, 22),
-        instruction(JUMP_IF_EQUAL, 0, 16, u32::from(message::TTL) << 8 | UDP),
+        instruction(JUMP_IF_EQUAL, 0, 16, u32::from(dsr::TTL) << 8 | UDP),
         instruction(LOAD_HALF, 0, 0, 36),
         instruction(JUMP_IF_EQUAL, 13, 14, port.into()),
         instruction(JUMP_IF_EQUAL, 0, 2, EtherType::ARP.0.into()),
@@ -202,7 +203,7 @@ fn bpf_program(port: u16) -> [SockFilter; 27] {
         instruction(JUMP_IF_EQUAL, 0, 10, EtherType::IPV6.0.into()),
         // IPv6: hop limit, next header, and the port or the type.
         instruction(LOAD_OCTET, 0, 0, 21),
-        instruction(JUMP_IF_EQUAL, 0, 8, message::TTL.into()),
+        instruction(JUMP_IF_EQUAL, 0, 8, dsr::TTL.into()),
         instruction(LOAD_OCTET, 0, 0, 20),
         instruction(JUMP_IF_EQUAL, 0, 2, UDP),
         instruction(LOAD_HALF, 0, 0, 56),

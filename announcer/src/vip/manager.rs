@@ -537,7 +537,7 @@ impl VipManager {
         let interfaces = wanted_fences(&ownership, &BTreeSet::new(), self.host.network());
         let fences = self.update_fence_scope(&interfaces, &ownership);
         let service_vips =
-            added_vips(&interfaces, self.wanted.control_plane(), self.host.network());
+            added_vips(&BTreeSet::new(), self.wanted.control_plane(), self.host.network());
         let restarting = self.wanted.restarting_interfaces(&ownership);
         self.wanted_tables_tx.send_modify(|wanted| {
             let wanted = Arc::make_mut(wanted);
@@ -716,8 +716,7 @@ impl VipManager {
         }
         let interfaces = wanted_fences(ownership, wanted, self.host.network());
         let fences = self.update_fence_scope(&interfaces, ownership);
-        let service_vips =
-            added_vips(&interfaces, self.wanted.control_plane(), self.host.network());
+        let service_vips = added_vips(wanted, self.wanted.control_plane(), self.host.network());
         if has_new
             || before.revision == 0
             || before.interfaces != interfaces

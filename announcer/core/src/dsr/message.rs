@@ -5,8 +5,8 @@ use crate::model::forwarding_advert::NodeAddresses;
 use crate::model::hello::{BootId, GroupId};
 use crate::model::port_blocks::{Block, MAX_ANSWERED_ADDRESSES};
 use crate::model::state::health::KubeProxyHealth;
+use crate::wire::dsr::MAGIC;
 use crate::wire::nftables::Element;
-use crate::wire::nftables::rule::{Field, th};
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use std::collections::BTreeSet;
@@ -16,12 +16,6 @@ use types::address::Vip;
 use types::hash::hash64;
 use types::kubernetes::{NodeHealth, NodeName};
 
-/// First bytes of each message.
-pub const MAGIC: [u8; 8] = *b"kvip-dsr";
-/// Where nftables finds them: after the UDP header.
-pub(crate) const MAGIC_FIELD: Field = th(8, 8);
-/// TTL of all messages: they have not passed a router.
-pub const TTL: u8 = 255;
 /// Limit of the address IDs in a DSR hello.
 pub(super) const MAX_OFFERS: usize = MAX_ADDRESSES + MAX_ANSWERED_ADDRESSES;
 const SIGNATURE_LENGTH: usize = 32;

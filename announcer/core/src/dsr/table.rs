@@ -31,10 +31,11 @@
 
 use crate::dsr::answer_chains;
 use crate::dsr::answers::{AllAnswerRoutes, AnswerRoutes};
-use crate::dsr::message::{self, AddressId};
+use crate::dsr::message::AddressId;
 use crate::dsr::plan::InterfacePlan;
 use crate::dsr::shares::{self, BUCKETS, Distribution};
 use crate::model::forwarding_advert::{FIRST_ROUND_TTL, next_hop_name};
+use crate::wire::dsr;
 use crate::wire::ethernet::EtherType;
 use crate::wire::nftables::rule::{
     ETHER_TYPE, FRAG_NEXTHDR, IIF, IP_FRAG_OFF, META_IIFTYPE, META_L4PROTO, META_PKTTYPE, Rule,
@@ -264,12 +265,11 @@ impl SteeringTable {
     /// Matches DSR messages. The hook also sees the frames of VLANs, before their own sockets do; only the Ethernet header shows the tag.
     fn is_message(&self, family: Family) -> Rule {
         let ether_type = if family == Family::V4 { EtherType::IPV4 } else { EtherType::IPV6 };
-        Rule::new()
+        let datagram = Rule::new()
             .eq(META_IIFTYPE, ARPHRD_ETHER.to_ne_bytes())
             .eq(ETHER_TYPE, ether_type.0.to_be_bytes())
-            .eq(ttl(family), [message::TTL])
-            .udp_ports(self.message_port, self.message_port)
-            .eq(message::MAGIC_FIELD, message::MAGIC)
+            .udp_ports(self.message_port, self.message_port);
+        dsr::is_message(datagram, family)
     }
 
     /// Returns the batches that change its contents, and let these last for `lifetime`. Each port is steered at all times.

@@ -20,7 +20,7 @@
 //!       ip daddr . meta l4proto . th dport @allowed4 accept
 //!       meta l4proto icmp accept
 //!       udp dport 68 accept
-//!       ip ttl 255 meta l4proto udp <magic> accept                                 # probes of direct server return
+//!       meta l4proto udp ip ttl 255 <magic> accept                                 # probes of direct server return
 //!       update @dropped_closed4 { ip daddr counter }
 //!       drop
 //!     }
@@ -36,10 +36,10 @@
 //! Of TCP it judges only the first segment: conntrack does not know the connections that a former owner serves, and a stray segment has
 //! to get its reset. Only `guarded…` and `restricted…` expire, and the other sets have no effect without them.
 
-use crate::dsr::message;
 use crate::port_filter::DHCP_CLIENT_PORT;
+use crate::wire::dsr;
 use crate::wire::nftables::rule::{
-    Field, IIF, IIFNAME, META_L4PROTO, Rule, TCP_FLAGS, TH_DPORT, daddr, icmp, ttl,
+    Field, IIF, IIFNAME, META_L4PROTO, Rule, TCP_FLAGS, TH_DPORT, daddr, icmp,
 };
 use crate::wire::nftables::uapi::{
     IPPROTO_TCP, IPPROTO_UDP, NF_CT_STATE_ESTABLISHED_BIT, NF_CT_STATE_RELATED_BIT,
@@ -147,12 +147,6 @@ impl FamilyParts {
         to_address.in_set(IIFNAME, &UPLINKS)
     }
 
-    /// On a bridge with br_netfilter, this table sees them before the packet socket for which they are meant.
-    fn is_dsr_probe(&self) -> Rule {
-        let from_neighbor = self.rule().eq(ttl(self.family), [message::TTL]);
-        from_neighbor.l4proto(IPPROTO_UDP).eq(message::MAGIC_FIELD, message::MAGIC)
-    }
-
     /// A rule of its own, because a full set ends it.
     fn count_in(&self, set: &Set, has_counters: bool) -> Option<Rule> {
         has_counters.then(|| self.rule().count_in_set(set, daddr(self.family)))
@@ -163,7 +157,8 @@ impl FamilyParts {
             self.rule().concat_in_set(&self.port_key(), &self.allowed).accept(),
             Rule::new().l4proto(icmp(self.family)).accept(),
             Rule::new().port(DHCP_CLIENT_PORT).accept(),
-            self.is_dsr_probe().accept(),
+            // On a bridge with br_netfilter, this table sees probes before the packet socket for which they are meant.
+            dsr::is_message(self.rule().l4proto(IPPROTO_UDP), self.family).accept(),
         ];
         let by_address = [
             self.is_restricted(Rule::new()).concat_verdict_map(&self.port_key(), &self.clients),

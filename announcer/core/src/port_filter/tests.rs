@@ -1,8 +1,7 @@
 use super::changes::{renewals, steps};
 use super::*;
-use crate::fence::wanted_fences;
 use crate::model::host_network::NetworkEvent;
-use crate::model::interface::{AddressOwner, HostAddress, Interface, InterfaceVip};
+use crate::model::interface::{AddressOwner, HostAddress, Interface};
 use crate::model::traffic_rules::RestrictedPorts;
 use crate::wire::nftables::{Batch, TableKind, TableName};
 use ipnet::IpNet;
@@ -136,7 +135,6 @@ fn addresses_of_other_programs_and_of_the_control_plane_are_not_filtered() {
     }
     let on_eth0 = |vip| InterfaceVip { interface: "eth0".parse().unwrap(), vip };
     let to_add = [wanted, of_keepalived].map(on_eth0).into();
-    let interfaces = wanted_fences(&BTreeMap::new(), &to_add, &network);
-    let added = added_vips(&interfaces, &[control_plane.ip()].into(), &network);
+    let added = added_vips(&to_add, &[control_plane.ip()].into(), &network);
     assert_eq!(added, [ours, wanted, kept_for_ipvs].into());
 }
