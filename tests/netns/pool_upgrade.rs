@@ -267,7 +267,8 @@ impl Lab {
         self.provider = start_provider(&self.segment, &version.provider)?;
         let used: BTreeSet<IpAddr> =
             self.services.iter().flat_map(|served| served.addresses.clone()).collect();
-        let given = self.create(NewService::called(name).annotated(POOL, "dmz")).await?;
+        let given =
+            self.create(NewService::called(name).with_echo().annotated(POOL, "dmz")).await?;
         ensure!(given.iter().all(|address| !used.contains(address)), "{given:?} is in use");
         self.layer2.extend(given);
         self.check(&format!("the cloud provider of {}", version.name), observers, "n1", 0).await
