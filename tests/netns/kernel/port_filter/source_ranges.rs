@@ -132,3 +132,19 @@ fn service_at_the_limits_admits_its_last_range() {
     assert!(!tcp_passes(&segment, VIPS[1], 2_048, SILENCE));
     assert_eq!(filter.maintain().error, None);
 }
+
+/// The name of the chain has the address and the first port, and each entry of the map has that name.
+#[test]
+fn all_ports_of_a_long_address_have_their_ranges() {
+    let segment = segment();
+    let udp = |port| ServicePort { protocol: Protocol::Udp, port };
+    let ports = (10_000..).take(MAX_PORTS).map(udp).collect();
+    let clients = [INSIDE[1].parse().unwrap()].into();
+    let long = "2001:1db8:b6bf:e500:1234:5678:9abc:def0".parse().unwrap();
+    let mut rules = services(&[]);
+    rules.restricted_ports.insert(long, vec![RestrictedPorts { ports, clients }]);
+    let mut filter = Filter::with(&segment.node, rules);
+    assert_eq!(filter.maintain().error, None);
+    let listed = nft(&segment.node, "list map inet kube-vip.ports.a-svc/all clients6");
+    assert_eq!(listed.matches("goto").count(), MAX_PORTS);
+}

@@ -16,6 +16,8 @@ use types::address::{Family, MacAddress};
 /// Maximum number of elements in one message: each has up to 40 bytes, and the list must fit into one attribute (64
 /// KiB).
 const MAX_ELEMENTS_PER_MESSAGE: usize = 1_000;
+/// The same for the entries of a verdict map: each has up to 56 bytes, and the name of a chain of up to 256.
+const MAX_GOTOS_PER_MESSAGE: usize = 200;
 /// Limit of [`Batch::packed`]. A transaction must fit into the socket buffer, for which the kernel allows twice 208 KiB.
 const MAX_PACKED_LEN: usize = 200 << 10;
 /// Length of the headers of a request.
@@ -198,7 +200,7 @@ impl Batch {
 
     /// Adds keys to such a map, each with the chain to go to.
     pub fn add_gotos(self, map: &Set, entries: &[(Element, &str)]) -> Self {
-        entries.chunks(MAX_ELEMENTS_PER_MESSAGE / 2).fold(self, |batch, chunk| {
+        entries.chunks(MAX_GOTOS_PER_MESSAGE).fold(self, |batch, chunk| {
             let list = chunk.iter().fold(Attributes::new(), |list, (key, chain)| {
                 let verdict = Attributes::new().nested(NFTA_DATA_VERDICT, goto_verdict(chain));
                 list.nested(
