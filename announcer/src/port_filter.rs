@@ -23,6 +23,8 @@ pub struct PortFilter {
     pairs: TablePairs,
     /// The filters on each interface that 0.8.0 has. Those of a killed process never expire.
     interface_filters: InstanceTables,
+    /// Port of the messages of direct server return, which pass.
+    dsr_port: u16,
     /// `None` until they are known. The tables of the previous process go on meanwhile.
     rules: Option<FilterRules>,
     /// Time at which the first address of the current table expires.
@@ -37,7 +39,7 @@ pub struct PortFilter {
 impl PortFilter {
     /// Creates the filter of `instance`. It asks the kernel nothing yet.
     #[must_use]
-    pub fn new(instance: &str, report_tx: watch::Sender<PortFilterReport>) -> Self {
+    pub fn new(instance: &str, dsr_port: u16, report_tx: watch::Sender<PortFilterReport>) -> Self {
         let pairs = TablePairs::new(
             "port filter",
             TableKind::PortFilterA,
@@ -47,6 +49,7 @@ impl PortFilter {
         Self {
             pairs,
             interface_filters: InstanceTables::new(TableKind::InterfaceFilter, instance.to_owned()),
+            dsr_port,
             rules: None,
             expires_at: Instant::now(),
             has_tried_resets: false,
@@ -157,7 +160,7 @@ impl PortFilter {
         self.expires_at = Instant::now() + lifetime;
         self.has_tried_resets = false;
         self.pairs.install(spare, || {
-            let create = std::iter::once(table::create_batch(&name, has_counters));
+            let create = std::iter::once(table::create_batch(&name, self.dsr_port, has_counters));
             Batch::packed(create.chain(changes::steps(&name, &empty, rules, lifetime)))
         })?;
         self.pairs.remove_outdated(TABLE_SUFFIX, TableFamily::Inet);

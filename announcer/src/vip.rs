@@ -18,6 +18,7 @@ use crate::net::link_monitor::LinkMonitorMetrics;
 use crate::port_filter;
 use crate::vip::manager::{VipManagerConfig, VipManagerInputs, VipManagerOutputs, VipMetrics};
 use announcer_core::election::frame::BOOT_ID_OFFSET;
+use announcer_core::election::frame::headers::non_owner_port;
 use announcer_core::fence::scope::{Layer2Plan, has_layer2_group};
 use announcer_core::fence::table::HelloMatch;
 use announcer_core::planner::Plan;
@@ -71,6 +72,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<In
         arp: config.planner.arp,
         loopback_is_global: config.lo_global_scope,
         own_hello: has_fences.then_some(own_hello),
+        dsr_port: non_owner_port(config.hello.port),
         lease_duration: config.election.settings.duration,
         fence_time_rx: context.fence_time.subscribe(),
         previous: previous.clone(),

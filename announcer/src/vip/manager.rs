@@ -103,6 +103,8 @@ pub struct VipManagerConfig {
     pub loopback_is_global: bool,
     /// How the fence recognises hellos of this process; `None` if hellos are disabled and the Lease alone decides.
     pub own_hello: Option<HelloMatch>,
+    /// Port of the messages of direct server return.
+    pub dsr_port: u16,
     /// Duration of a Lease.
     pub lease_duration: Duration,
     /// How long the kernel answers for a process that has stopped sending hellos.
@@ -215,7 +217,7 @@ async fn run_vip_manager(
     let (instance, left_open) = (config.instance.clone(), left_to_kernel.into_keys().collect());
     let forwarding_rx = inputs.forwarding.as_ref().map(ForwardingTables::subscribe);
     let tables = TableManager {
-        port_filter: PortFilter::new(&instance, port_filter_tx),
+        port_filter: PortFilter::new(&instance, config.dsr_port, port_filter_tx),
         has_probed_filter: false,
         fences: FenceManager::new(
             instance,

@@ -6,6 +6,7 @@ use crate::kernel::arp_replies::nft;
 use announcer::port_filter::PortFilter;
 use announcer::port_filter::report::PortFilterReport;
 use announcer_core::port_filter::FilterRules;
+use announcer_core::wire::dsr;
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -31,6 +32,7 @@ const SILENCE: Duration = Duration::from_millis(300);
 const TIMEOUT: Duration = Duration::from_secs(600);
 const OPEN: u16 = 80;
 const SHUT: u16 = 81;
+const DSR_PORT: u16 = 2120;
 
 /// A node with [`VIPS`] and its neighbor; both know each other's hardware address.
 fn segment() -> Segment {
@@ -67,7 +69,7 @@ impl<'a> Filter<'a> {
     /// A process of `instance` that does not know its rules yet.
     fn start(node: &'a Namespace, instance: &str, timeout: Duration) -> Self {
         let (report_tx, report_rx) = watch::channel(PortFilterReport::default());
-        let filter = Some(PortFilter::new(instance, report_tx));
+        let filter = Some(PortFilter::new(instance, DSR_PORT, report_tx));
         let mut started = Self { node, filter, report_rx, timeout };
         started.call(|filter, _| filter.inherit());
         started
@@ -121,13 +123,22 @@ fn tcp_passes(segment: &Segment, ip: IpAddr, port: u16, wait: Duration) -> bool 
 
 /// Whether a datagram of so many octets from the peer reaches `port` of `ip`.
 fn udp_passes(segment: &Segment, ip: IpAddr, port: u16, octets: usize, wait: Duration) -> bool {
-    let to = SocketAddr::new(ip, port);
-    let there = inside(&segment.node, move || UdpSocket::bind(to)).unwrap();
-    inside(&segment.peer, move || -> io::Result<usize> {
+    let send = move |to| -> io::Result<usize> {
         let any = if ip.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
         UdpSocket::bind(any)?.send_to(&vec![7; octets], to)
-    })
-    .unwrap();
+    };
+    datagram_passes(segment, SocketAddr::new(ip, port), send, wait)
+}
+
+/// Whether the datagram arrives whole that the peer sends with `send`.
+fn datagram_passes(
+    segment: &Segment,
+    to: SocketAddr,
+    send: impl FnOnce(SocketAddr) -> io::Result<usize> + Send + 'static,
+    wait: Duration,
+) -> bool {
+    let there = inside(&segment.node, move || UdpSocket::bind(to)).unwrap();
+    let octets = inside(&segment.peer, move || send(to)).unwrap();
     there.set_read_timeout(Some(wait)).unwrap();
     loop {
         match there.recv(&mut vec![0; octets + 1]) {
@@ -176,6 +187,19 @@ fn only_open_ports_and_icmp_pass() {
         assert!(ping_passes(&segment, vip));
     }
     assert!(tcp_passes(&segment, NODE, SHUT, ARRIVAL), "the node's own address");
+}
+
+#[test]
+fn message_of_direct_server_return_passes_only_to_its_own_port() {
+    let segment = segment();
+    let _filter = Filter::with(&segment.node, open_at(&[(Protocol::Tcp, OPEN)]));
+    let send = |to| {
+        let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, DSR_PORT))?;
+        socket.set_ttl(dsr::TTL.into())?;
+        socket.send_to(&dsr::MAGIC, to)
+    };
+    assert!(datagram_passes(&segment, (VIPS[0], DSR_PORT).into(), send, ARRIVAL));
+    assert!(!datagram_passes(&segment, (VIPS[0], SHUT).into(), send, SILENCE));
 }
 
 #[test]

@@ -82,6 +82,7 @@ impl Fixture {
             arp: true,
             loopback_is_global: false,
             own_hello,
+            dsr_port: 2120,
             lease_duration: Duration::from_secs(600),
             fence_time_rx: watch::channel(fence_timeout).1,
             previous,

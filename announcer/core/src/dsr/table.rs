@@ -265,11 +265,10 @@ impl SteeringTable {
     /// Matches DSR messages. The hook also sees the frames of VLANs, before their own sockets do; only the Ethernet header shows the tag.
     fn is_message(&self, family: Family) -> Rule {
         let ether_type = if family == Family::V4 { EtherType::IPV4 } else { EtherType::IPV6 };
-        let datagram = Rule::new()
+        let packet = Rule::new()
             .eq(META_IIFTYPE, ARPHRD_ETHER.to_ne_bytes())
-            .eq(ETHER_TYPE, ether_type.0.to_be_bytes())
-            .udp_ports(self.message_port, self.message_port);
-        dsr::is_message(datagram, family)
+            .eq(ETHER_TYPE, ether_type.0.to_be_bytes());
+        dsr::is_message(packet, family, self.message_port)
     }
 
     /// Returns the batches that change its contents, and let these last for `lifetime`. Each port is steered at all times.

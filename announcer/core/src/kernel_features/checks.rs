@@ -55,7 +55,7 @@ pub fn sender_rules() -> Batch {
 /// The table of [`port_filter::table`].
 #[must_use]
 pub fn port_filter(has_counters: bool) -> Batch {
-    port_filter::table::create_batch(&test_table_name(), has_counters)
+    port_filter::table::create_batch(&test_table_name(), 0, has_counters)
 }
 
 /// The table of [`redirect`].

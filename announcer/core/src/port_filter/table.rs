@@ -20,7 +20,7 @@
 //!       ip daddr . meta l4proto . th dport @allowed4 accept
 //!       meta l4proto icmp accept
 //!       udp dport 68 accept
-//!       meta l4proto udp ip ttl 255 <magic> accept                                 # probes of direct server return
+//!       udp sport 2120 udp dport 2120 ip ttl 255 <magic> accept                    # probes of direct server return
 //!       update @dropped_closed4 { ip daddr counter }
 //!       drop
 //!     }
@@ -42,8 +42,8 @@ use crate::wire::nftables::rule::{
     Field, IIF, IIFNAME, META_L4PROTO, Rule, TCP_FLAGS, TH_DPORT, daddr, icmp,
 };
 use crate::wire::nftables::uapi::{
-    IPPROTO_TCP, IPPROTO_UDP, NF_CT_STATE_ESTABLISHED_BIT, NF_CT_STATE_RELATED_BIT,
-    NF_INET_PRE_ROUTING, TCPHDR_ACK, TCPHDR_SYN,
+    IPPROTO_TCP, NF_CT_STATE_ESTABLISHED_BIT, NF_CT_STATE_RELATED_BIT, NF_INET_PRE_ROUTING,
+    TCPHDR_ACK, TCPHDR_SYN,
 };
 use crate::wire::nftables::{Batch, ElementLifetime, KeyType, Set, TableFamily, TableName};
 use std::time::Duration;
@@ -152,13 +152,13 @@ impl FamilyParts {
         has_counters.then(|| self.rule().count_in_set(set, daddr(self.family)))
     }
 
-    fn add_to(&self, batch: Batch, has_counters: bool) -> Batch {
+    fn add_to(&self, batch: Batch, dsr_port: u16, has_counters: bool) -> Batch {
         let open = [
             self.rule().concat_in_set(&self.port_key(), &self.allowed).accept(),
             Rule::new().l4proto(icmp(self.family)).accept(),
             Rule::new().port(DHCP_CLIENT_PORT).accept(),
             // On a bridge with br_netfilter, this table sees probes before the packet socket for which they are meant.
-            dsr::is_message(self.rule().l4proto(IPPROTO_UDP), self.family).accept(),
+            dsr::is_message(self.rule(), self.family, dsr_port).accept(),
         ];
         let by_address = [
             self.is_restricted(Rule::new()).concat_verdict_map(&self.port_key(), &self.clients),
@@ -192,9 +192,9 @@ pub(super) fn empty_batch(name: &TableName) -> Batch {
     Batch::new(TableFamily::Inet, name.table())
 }
 
-/// Creates the table, in place of one with this name. It filters nothing yet.
+/// Creates the table, in place of one with this name. It filters nothing yet. `dsr_port` is that of the messages of direct server return.
 #[must_use]
-pub fn create_batch(name: &TableName, has_counters: bool) -> Batch {
+pub fn create_batch(name: &TableName, dsr_port: u16, has_counters: bool) -> Batch {
     let not_new = [
         Rule::new().l4proto(IPPROTO_TCP).ne(SYN_AND_ACK, [TCPHDR_SYN]).accept(),
         // conntrack takes up a TCP connection from any ACK, which must not open the way for a SYN.
@@ -208,7 +208,7 @@ pub fn create_batch(name: &TableName, has_counters: bool) -> Batch {
         .add_base_chain(BASE_CHAIN, "filter", NF_INET_PRE_ROUTING, PRIORITY)
         .add_rules(BASE_CHAIN, not_new);
     for parts in FAMILIES {
-        batch = parts.add_to(batch, has_counters);
+        batch = parts.add_to(batch, dsr_port, has_counters);
     }
     batch
 }

@@ -63,8 +63,9 @@ fn takeover_of_500_addresses_is_one_transaction() {
     let after = FilterRules { open_ports: rules(500).open_ports, ..FilterRules::default() };
     let name = name();
     let none = FilterRules::default();
-    let all =
-        [table::create_batch(&name, true)].into_iter().chain(steps(&name, &none, &after, LIFETIME));
+    let all = [table::create_batch(&name, 2120, true)]
+        .into_iter()
+        .chain(steps(&name, &none, &after, LIFETIME));
     assert_eq!(Batch::packed(all).count(), 1);
 }
 
