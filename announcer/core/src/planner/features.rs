@@ -28,7 +28,7 @@ use crate::model::needs::CloudAccess;
 use crate::model::problems::{MissingAddress, ServiceWarning};
 use crate::model::state::State;
 use crate::model::state::cluster::Cluster;
-use crate::model::traffic_rules::{OpenPorts, TrafficRules};
+use crate::model::traffic_rules::TrafficRules;
 use crate::planner::Plan;
 use crate::planner::admission::check_scope;
 use crate::planner::followed_classes;
@@ -38,6 +38,7 @@ use crate::planner::service_plan::{ConnectedServices, ServicePlan};
 use crate::pool_networks::plan::NetworkProblems;
 use crate::pool_networks::service_vlans::ServiceVlans;
 use crate::port_filter::DHCP_CLIENT_PORT;
+use crate::port_filter::planning::open_ports_without_service;
 use crate::port_mapping::plan::PlannedMappings;
 use crate::port_mapping::record::Outcomes;
 use crate::port_mapping::removal::MappingRemovals;
@@ -530,7 +531,8 @@ impl KeptVips {
         for kept in self.mapping_removals.add_to(&mut plan.port_mappings, is_in_use, state) {
             if config.port_filter {
                 let rules = Arc::make_mut(&mut plan.traffic_rules);
-                rules.open_ports.entry(kept.vip).or_insert_with(|| OpenPorts::Only(Arc::default()));
+                let open = || open_ports_without_service(kept.vip, state);
+                rules.open_ports.entry(kept.vip).or_insert_with(open);
                 port_mapping::planning::open_client_ports(rules, [kept.vip]);
             }
             if !is_in_use(kept.vip) {

@@ -55,15 +55,10 @@ pub(crate) fn open_ports(
         for vip in eligible.vips() {
             let is_opened = eligible.service.options.ignore_service_security
                 && eligible.own_vips().any(|own| own == vip);
-            // The API server reaches the kubelet there, or tunnels between nodes end there.
-            let mut listing_nodes = state.cluster.addresses.nodes_with(vip.ip());
-            let is_of_node = of_watched_nodes.contains(&vip.ip())
-                || listing_nodes.any(|(_, kind)| kind == NodeAddressKind::Primary);
-            if is_opened || is_of_node {
+            if is_opened {
                 by_vip.insert(vip, OpenPorts::All);
             } else {
-                let external = state.cluster.external_ports.ports_at(vip);
-                by_vip.entry(vip).or_insert_with(|| OpenPorts::Only(Arc::new(external.collect())));
+                by_vip.entry(vip).or_insert_with(|| always_open(vip, &of_watched_nodes, state));
             }
         }
     }
@@ -73,6 +68,23 @@ pub(crate) fn open_ports(
         }
     }
     by_vip
+}
+
+/// Returns the open ports of `vip`, which stays on this node without a Service.
+pub(crate) fn open_ports_without_service(vip: Vip, state: &State) -> OpenPorts {
+    always_open(vip, &addresses_of_watched_nodes(state), state)
+}
+
+/// Returns what is open at `vip`, whichever Services have it.
+fn always_open(vip: Vip, of_watched_nodes: &BTreeSet<IpAddr>, state: &State) -> OpenPorts {
+    // The API server reaches the kubelet there, or tunnels between nodes end there.
+    let mut listing_nodes = state.cluster.addresses.nodes_with(vip.ip());
+    if of_watched_nodes.contains(&vip.ip())
+        || listing_nodes.any(|(_, kind)| kind == NodeAddressKind::Primary)
+    {
+        return OpenPorts::All;
+    }
+    OpenPorts::Only(Arc::new(state.cluster.external_ports.ports_at(vip).collect()))
 }
 
 /// Returns the addresses by which the cluster reaches the watched Nodes. Some Nodes list every VIP, so their other addresses do not count.
