@@ -15,7 +15,7 @@ use tests::cluster::service::{NewService, TestService};
 use tests::cluster::{LATER, SYSTEM};
 use tests::local::{ScratchFile, cloud_provider, program, root};
 use tests::process::{Ended, run};
-use types::annotations::LOADBALANCER_IPS;
+use types::annotations::{LOADBALANCER_IPS, SOURCE_RANGES};
 
 /// The program, told these words, as the user of `kubeconfig`.
 async fn ask(kubeconfig: &Path, words: &[&str], environment: &[(&str, &str)]) -> Result<Ended> {
@@ -251,6 +251,19 @@ pub(crate) async fn install_announcer(bare: &Bare, nodes: &[&str]) -> Result<()>
         pod["spec"]["nodeName"] = json!(node);
         pods.create(&PostParams::default(), &serde_json::from_value(pod)?).await?;
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn check_names_the_services_that_source_ranges_close_also_without_pools() -> Result<()> {
+    let bare = Bare::start().await?;
+    let wanted = NewService::called("db")
+        .annotated(LOADBALANCER_IPS, "198.51.100.8")
+        .annotated(SOURCE_RANGES, "192.0.2.0/24");
+    let status = json!({"loadBalancer": {"ingress": [{"ip": "198.51.100.8"}]}});
+    bare.create("default", wanted).await?.change_status(&status).await?;
+    let ended = ask(bare.admin(), &["check"], &[]).await?;
+    assert!(ended.stdout.contains("of default/db, which kube-proxy alone admits"), "{ended:?}");
     Ok(())
 }
 

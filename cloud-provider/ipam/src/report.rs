@@ -4,7 +4,7 @@ pub mod announcing_nodes;
 pub(crate) mod check_announcements;
 pub mod check_config_map;
 mod check_node_pools;
-mod check_source_ranges;
+pub mod check_source_ranges;
 pub mod config_map_status;
 pub mod explain;
 pub mod findings;

@@ -16,6 +16,7 @@ use crate::config::ClusterOptions;
 use anyhow::{Context, ensure};
 use ipam::report::announcing_nodes::AnnouncingNodes;
 use ipam::report::check_config_map::validate;
+use ipam::report::check_source_ranges::check_source_ranges;
 use ipam::report::findings::{Finding, Rule, Severity, join_names};
 use ipam::report::snapshot::Snapshot;
 use ipam::state::event::Event;
@@ -274,6 +275,9 @@ impl CheckResult {
             services =
                 choose_pools(data, &config_map.load_balancers, snapshot.as_ref(), &mut notes);
             findings.extend(validate(data, snapshot));
+        } else if let Some(snapshot) = &snapshot {
+            // Services with fixed or leased addresses need no pools.
+            findings.extend(check_source_ranges(&Pools::parse(&BTreeMap::new()), snapshot));
         }
         findings.sort_by_key(|finding| finding.rule.severity());
         Self { file: config_map.file, findings, notes, pools, peers, services }

@@ -20,7 +20,8 @@ enum Cause {
 }
 
 /// Returns one finding for each cause, about the Services in `snapshot` with these `pools`.
-pub(crate) fn check_source_ranges(pools: &Pools, snapshot: &Snapshot) -> Vec<Finding> {
+#[must_use]
+pub fn check_source_ranges(pools: &Pools, snapshot: &Snapshot) -> Vec<Finding> {
     let known = snapshot.known_pools(pools);
     let mut by_cause: BTreeMap<Cause, Vec<String>> = BTreeMap::new();
     for service in snapshot.services().filter(|service| snapshot.is_for_kube_vip(service)) {
