@@ -4,7 +4,7 @@
 //!   table ip kube-vip.ping.a-svc/all {
 //!     set addresses { type ipv4_addr; flags timeout; }
 //!     chain prerouting { type nat hook prerouting priority -101;
-//!       icmp type echo-request ip daddr @addresses dnat to 192.0.2.11
+//!       icmp type echo-request <not a probe> ip daddr @addresses dnat to 192.0.2.11
 //!     }
 //!     chain output { type nat hook output priority -101; … }        # the same, for a ping on the node
 //!   }
@@ -15,7 +15,8 @@
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
 use crate::model::state::State;
-use crate::wire::nftables::rule::{ICMP_TYPE, Rule, daddr, icmp};
+use crate::wire::echo::ECHO_TAG;
+use crate::wire::nftables::rule::{Field, ICMP_TYPE, Rule, daddr, icmp, th};
 use crate::wire::nftables::uapi::{NF_INET_LOCAL_OUT, NF_INET_PRE_ROUTING};
 use crate::wire::nftables::{Batch, Element, KeyType, Set, TableName};
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,6 +36,7 @@ pub const LIFETIME: Duration = Duration::from_secs(90);
 pub const ADDRESS_SET: &str = "addresses";
 /// Before kube-proxy, whose rules would be searched in vain.
 const PRIORITY: i32 = -101;
+const IDENTIFIER_AND_SEQUENCE: Field = th(4, 4);
 const MAX_ELEMENTS_PER_STEP: usize = 1_000;
 
 /// Replaces what is `planned` for `vips` by the addresses of the `announced` Services at which this node answers.
@@ -114,6 +116,8 @@ impl PingReplies {
         let rule = Rule::new()
             .l4proto(icmp(family))
             .eq(ICMP_TYPE, [echo_request])
+            // A node that probes the address through a router with proxy ARP would take the reply for that of a host.
+            .ne(IDENTIFIER_AND_SEQUENCE, ECHO_TAG)
             .in_set(daddr(family), &address_set(family))
             .dnat_to_address(receiver);
         let mut table =

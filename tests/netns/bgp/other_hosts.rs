@@ -5,12 +5,15 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, DeleteParams};
 use std::net::{IpAddr, Ipv4Addr};
+use tests::cluster::service::NewService;
 use tests::cluster::{ANNOUNCER_LEASE, SYSTEM};
 use tests::e2e_hosts::{ipv4, ipv6};
+use tests::l2_cluster::objects::NAMESPACE;
 use tests::lan::JUDGE;
 use tests::lan::faults::ArpProxy;
 use tests::lan::settled::LastingFault;
 use tests::process::output;
+use tests::released;
 use tests::routed_segment::{ROUTER, RoutedSegment, VIP, start_frr};
 use tests::routers::Router;
 use tests::wait::LATER;
@@ -71,6 +74,28 @@ async fn proxy_arp_router_blocks_only_the_address_of_a_live_host() -> Result<()>
     only_the_free_address_is_routed(&mut lab, 1).await.map(drop)
 }
 
+/// n2 lacks the subnet, so it has the route and answers ping before n1 has ended its probes.
+#[tokio::test]
+async fn proxy_arp_router_does_not_make_another_node_count_as_a_host() -> Result<()> {
+    let mut lab = RoutedSegment::make(2).await?;
+    lab.segment.ip("n1", "address add 198.19.9.11/24 dev eth0\n").await?;
+    let on_router =
+        format!("address add 198.19.9.1/24 dev eth0\nroute add {FREE_IN_RACK} via {}\n", ipv4(12));
+    lab.segment.ip(ROUTER, &on_router).await?;
+    let mac = lab.segment.mac(ROUTER).await?;
+    let _proxy = lab.segment.answer_arp(ArpProxy::Router, "n1", FREE_IN_RACK, &mac).await?;
+    lab.start("n1")?;
+    let outside = lab.segment.expose("outside", &[VIP], lab.segment.nodes()).await?;
+    ensure!(outside.addresses_within(LATER).await? == [VIP]);
+    lab.start("n2")?;
+    lab.segment.settled().await?;
+
+    let free = lab.segment.expose("free", &[FREE_IN_RACK], lab.segment.nodes()).await?;
+    ensure!(free.addresses().await.with_context(|| lab.segment.last_lines())? == [FREE_IN_RACK]);
+    ensure!(free.events("AddressConflict").await?.is_empty(), "{FREE_IN_RACK} counts as in use");
+    Ok(())
+}
+
 #[tokio::test]
 async fn answering_switch_blocks_only_the_address_of_a_live_host() -> Result<()> {
     let mut lab = RoutedSegment::make(1).await?;
@@ -127,6 +152,13 @@ async fn external_ip_that_kube_proxy_has_on_every_node_is_no_conflict() -> Resul
     let external = serde_json::json!({"spec": {"externalIPs": [FREE]}});
     let service = lab.segment.expose_with("web", &[FREE], lab.segment.nodes(), &external).await?;
     ensure!(service.addresses().await? == [FREE]);
+
+    let lister = NewService::called("lister")
+        .with(&serde_json::json!({"spec": {"type": "ClusterIP", "externalIPs": [TAKEN]}}));
+    lab.segment.api.create(NAMESPACE, lister).await?;
+    lab.segment.ip(JUDGE, &format!("address add {TAKEN}/32 dev kube-ipvs0\n")).await?;
+    let service = lab.segment.expose("beside", &[TAKEN], lab.segment.nodes()).await?;
+    ensure!(service.addresses().await? == [TAKEN]);
     Ok(())
 }
 
@@ -160,24 +192,42 @@ async fn make_two_racks() -> Result<RoutedSegment> {
     Ok(lab)
 }
 
-/// Starts n1 first, so that it writes the statuses, and waits until n2 has published its subnet.
-async fn start_racks(lab: &mut RoutedSegment) -> Result<(Router, LastingFault)> {
+/// Starts the announcer on `node`, with the router's address in its rack, and waits for its session.
+async fn start_in_rack(lab: &mut RoutedSegment, node: &str) -> Result<()> {
+    if node == "n2" {
+        lab.set("bgp_peers", "198.19.9.1:65000");
+    }
+    lab.start(node)?;
+    lab.set("bgp_peers", "198.18.0.1:65000");
+    lab.await_log(node, "BGP session established").await
+}
+
+/// Starts n1 first, so that it writes the statuses.
+async fn start_racks_in_order(lab: &mut RoutedSegment) -> Result<(Router, LastingFault)> {
     // As on a split segment, the nodes never hear each other, so a signal must not wait for that.
     let split = lab.segment.begin_fault().await?;
     let router = start_frr(&lab.segment, " neighbor 198.19.9.12 peer-group nodes").await?;
-    lab.start("n1")?;
+    start_in_rack(lab, "n1").await?;
     let outside = lab.segment.expose("outside", &[VIP], lab.segment.nodes()).await?;
     ensure!(outside.addresses_within(LATER).await? == [VIP]);
-    lab.set("bgp_peers", "198.19.9.1:65000");
-    lab.start("n2")?;
-    lab.set("bgp_peers", "198.18.0.1:65000");
-    lab.await_log("n2", "BGP session established").await?;
+    start_in_rack(lab, "n2").await?;
+    Ok((router, split))
+}
+
+async fn await_subnets_of_second_rack(lab: &RoutedSegment) -> Result<()> {
     let leases: Api<Lease> = Api::namespaced(lab.segment.api.client.clone(), SYSTEM);
     let name = format!("{ANNOUNCER_LEASE}.subnets.n2");
     tests::wait::answer("the subnets of n2", LATER, || async { Ok(leases.get(&name).await?) })
         .await
-        .with_context(|| lab.segment.last_lines())?;
-    Ok((router, split))
+        .map(drop)
+        .with_context(|| lab.segment.last_lines())
+}
+
+/// Starts both nodes, and waits until n2 has published its subnet.
+async fn start_racks(lab: &mut RoutedSegment) -> Result<(Router, LastingFault)> {
+    let started = start_racks_in_order(lab).await?;
+    await_subnets_of_second_rack(lab).await?;
+    Ok(started)
 }
 
 async fn host_in_other_rack_keeps_its_address(
@@ -223,4 +273,38 @@ async fn address_in_a_rack_without_a_running_node_gets_its_route() -> Result<()>
     // The Lease of n2 expires with the fifth renewal of n1 at the latest.
     ensure!(free.addresses_within(LATER * 2).await? == [FREE_IN_RACK]);
     lab.await_next_hops(FREE_IN_RACK, 1).await
+}
+
+#[tokio::test]
+async fn racks_route_old_and_new_addresses_in_a_roll_from_the_last_release_and_back() -> Result<()>
+{
+    let old = Some(released::folder(released::last()).await?.join("kube-vip"));
+    let mut lab = make_two_racks().await?;
+    lab.segment.program.clone_from(&old);
+    let (_router, _split) = start_racks_in_order(&mut lab).await?;
+    let mut routed = vec![VIP];
+    let steps = [
+        ("n2", None, LATER),
+        ("n1", None, LATER),
+        // The rack loses its only prober, so n1 waits until the Lease of that has expired.
+        ("n2", old.clone(), LATER * 2),
+        ("n1", old, LATER),
+    ];
+    for (number, (node, program, deadline)) in (110..).zip(steps) {
+        lab.stop(node).await?;
+        lab.segment.program = program;
+        start_in_rack(&mut lab, node).await?;
+        for address in [ipv4(number), IpAddr::from([198, 19, 9, number])] {
+            let name = format!("web-{}", routed.len());
+            let service = lab.segment.expose(&name, &[address], lab.segment.nodes()).await?;
+            let reported = service.addresses_within(deadline).await;
+            ensure!(reported.with_context(|| lab.segment.last_lines())? == [address]);
+            ensure!(service.events("AddressConflict").await?.is_empty(), "{address} is in use");
+            routed.push(address);
+        }
+        for address in &routed {
+            lab.await_next_hops(*address, 2).await?;
+        }
+    }
+    Ok(())
 }

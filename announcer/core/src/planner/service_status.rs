@@ -33,7 +33,7 @@ pub(super) fn status_updates(
     }
     let rule = ProbeRule::new(classified, resolver, planner_state, config);
     let after_probes = |eligible: &EligibleService<'_>, probes: &mut WantedProbes| {
-        update_after_probes(eligible, probes, &rule, state, config)
+        update_after_probes(eligible, probes, &rule, state)
     };
     let mut add = |service: &Service, update: Option<StatusUpdate>| {
         let update = update.filter(|update| *update != StatusUpdate::unchanged(service));
@@ -117,11 +117,8 @@ fn update_after_probes(
     probes: &mut WantedProbes,
     rule: &ProbeRule<'_>,
     state: &State,
-    config: &Config,
 ) -> Option<StatusUpdate> {
-    if eligible.probed_by == ProbedBy::OtherSubnet
-        || rule.is_left_to_other_segment(eligible, config)
-    {
+    if eligible.probed_by == ProbedBy::OtherSubnet || rule.is_left_to_other_segment(eligible) {
         return None;
     }
     let wanted = rule.wanted_probes(eligible);

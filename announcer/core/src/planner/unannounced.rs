@@ -14,6 +14,7 @@ use crate::model::subnets::{Probers, SubnetScope};
 use crate::planner::features::Features;
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::state::PlannerState;
+use ipnet::IpNet;
 use std::collections::BTreeSet;
 use types::address::{Family, Vip};
 use types::kubernetes::{NodeName, Service};
@@ -70,6 +71,11 @@ pub(super) fn occupied_routed_vip(eligible: &EligibleService<'_>, state: &State)
     unconfirmed.find(|vip| state.ownership.probe_result(*vip) == Some(true))
 }
 
+/// Returns whether the condition of `eligible` says that another host answers for `vip`.
+fn is_found_in_use(eligible: &EligibleService<'_>, vip: Vip) -> bool {
+    eligible.service.ready().and_then(Ready::occupied_address) == Some(vip)
+}
+
 /// Decides which addresses need a probe.
 pub(super) struct ProbeRule<'a> {
     /// Addresses that are in the status of a Service that may have them.
@@ -78,6 +84,8 @@ pub(super) struct ProbeRule<'a> {
     state: &'a State,
     features: &'a Features,
     this_node: &'a NodeName,
+    /// Otherwise the default group has one owner in the whole cluster.
+    has_owner_per_segment: bool,
 }
 
 impl<'a> ProbeRule<'a> {
@@ -92,7 +100,14 @@ impl<'a> ProbeRule<'a> {
         let reported = admitted.flat_map(|eligible| {
             eligible.vips().filter(|vip| eligible.service.has_in_status(*vip))
         });
-        Self { reported: reported.collect(), resolver, state, features, this_node: &config.node }
+        Self {
+            reported: reported.collect(),
+            resolver,
+            state,
+            features,
+            this_node: &config.node,
+            has_owner_per_segment: config.hellos && Announcement::by_settings(config).layer2,
+        }
     }
 
     /// Returns the addresses of `eligible` that need a probe.
@@ -120,7 +135,7 @@ impl<'a> ProbeRule<'a> {
             .collect();
         // In mode ipvs every node answers for an external IP from the start, also one that sends no hellos.
         if !eligible.announcement().layer2 && self.state.network.has_ipvs() {
-            vips.retain(|vip| !eligible.service.options.external_ips.contains(vip));
+            vips.retain(|vip| self.state.cluster.external_ports.ports_at(*vip).next().is_none());
         }
         vips
     }
@@ -160,7 +175,7 @@ impl<'a> ProbeRule<'a> {
             // Another segment may probe it. Without a prober an owner must not wait, because only it writes the status.
             !eligible.has_owner()
                 && !self.resolver.is_on_link(vip.ip())
-                && self.state.cluster.subnets.contains(*vip)
+                && (self.state.cluster.subnets.contains(*vip) || is_found_in_use(eligible, *vip))
         });
         vips
     }
@@ -170,7 +185,7 @@ impl<'a> ProbeRule<'a> {
     fn probed_by(&self, eligible: &EligibleService<'_>) -> ProbedBy {
         for vip in self.new_vips(eligible) {
             let prober = self.state.cluster.subnets.probers().of(vip);
-            if prober == Some(self.this_node) {
+            if prober == Some(self.this_node) || self.is_last_node_on_segment(vip) {
                 return ProbedBy::ThisNode;
             }
             if self.is_left_to_prober(eligible, vip) {
@@ -198,9 +213,7 @@ impl<'a> ProbeRule<'a> {
         let subnets = &self.state.cluster.subnets;
         let has_prober = match subnets.probers() {
             // A process that starts does not wait for the Leases, and must not undo what a prober has found.
-            Probers::Unknown => {
-                eligible.service.ready().and_then(Ready::occupied_address) == Some(vip)
-            }
+            Probers::Unknown => is_found_in_use(eligible, vip),
             Probers::BySubnet(_) => {
                 subnets.probers().of(vip).is_some_and(|node| node != self.this_node)
             }
@@ -210,37 +223,38 @@ impl<'a> ProbeRule<'a> {
 
     /// Returns whether the owner of the default group on another segment writes the status of `eligible`. Only that one can
     /// probe the addresses, and hears whether they have an owner.
-    pub(super) fn is_left_to_other_segment(
-        &self,
-        eligible: &EligibleService<'_>,
-        config: &Config,
-    ) -> bool {
-        // Otherwise the default group has one owner in the whole cluster.
-        let has_owner_per_segment = config.hellos && Announcement::by_settings(config).layer2;
-        if !has_owner_per_segment
-            || !needs_probes(eligible.announcement())
-            || self.state.cluster.subnets.is_empty()
-        {
+    pub(super) fn is_left_to_other_segment(&self, eligible: &EligibleService<'_>) -> bool {
+        if !needs_probes(eligible.announcement()) {
             return false;
         }
         // If each segment has one of the addresses, they must not both wait.
         if eligible.vips().any(|vip| self.resolver.is_on_link(vip.ip())) {
             return false;
         }
-        eligible.vips().any(|vip| self.is_on_other_segment(vip))
+        let is_live = |subnet| self.state.cluster.subnets.is_live(subnet, &SubnetScope::Default);
+        eligible.vips().filter_map(|vip| self.segment_of_unheard_nodes(vip)).any(is_live)
     }
 
-    fn is_on_other_segment(&self, vip: Vip) -> bool {
+    /// Returns whether other segments leave `vip` to this one, whose other nodes are down. It then has no owner of the default group.
+    fn is_last_node_on_segment(&self, vip: Vip) -> bool {
+        self.segment_of_unheard_nodes(vip).is_some() && self.resolver.is_on_link(vip.ip())
+    }
+
+    /// Returns the subnet of `vip` if it has enough nodes for an owner of the default group, and this node hears none of them.
+    fn segment_of_unheard_nodes(&self, vip: Vip) -> Option<IpNet> {
         let cluster = &self.state.cluster;
+        if !self.has_owner_per_segment || cluster.subnets.is_empty() {
+            return None;
+        }
         let scope = SubnetScope::Default;
-        let Some(subnet) = cluster.subnets.subnet_of_some_nodes(vip, &scope) else { return false };
+        let subnet = cluster.subnets.subnet_of_some_nodes(vip, &scope)?;
         let nodes = cluster.subnets.nodes_in(subnet, &scope);
         let is_heard_here =
             self.resolver.interface(&InterfaceChoice::Default).is_ok_and(|interface| {
                 nodes.iter().any(|node| cluster.is_heard_on(node, &interface.name))
             });
         // A node that is alone on its segment leaves the default group to the holder of the Lease (E38).
-        nodes.len() > 1 && cluster.subnets.is_live(subnet, &scope) && !is_heard_here
+        (nodes.len() > 1 && !is_heard_here).then_some(subnet)
     }
 
     /// Returns an address of `eligible` for which another host answers.

@@ -35,7 +35,7 @@ pub enum SubnetPlan {
 pub struct OwnSubnets {
     /// What its Lease has to say.
     pub published: Arc<NodeSubnets>,
-    /// Those on interfaces with VIP groups. Only they need renewals: the subnet of its pods would make every node renew.
+    /// Those on interfaces with VIP groups, and for probes those of its Node. Only they need renewals: the subnet of its pods would make every node renew.
     pub in_use: BTreeSet<IpNet>,
     /// It publishes only once another node has: addresses in nobody's subnet need no Leases.
     pub waits_for_others: bool,
@@ -88,7 +88,11 @@ pub fn plan_subnets(
         waits_for_others = outside.iter().all(|vip| subnet_of(vip.ip(), &own).is_none());
     }
     let used = own.subnets.iter().filter(|(interface, _)| groups.contains_key(interface));
-    let in_use = used.map(|(_, subnet)| *subnet).collect();
+    let mut in_use: BTreeSet<_> = used.map(|(_, subnet)| *subnet).collect();
+    if is_for_probes {
+        // The election may run on a network that all racks share.
+        in_use.extend(node.addresses.iter().filter_map(|ip| subnet_of(*ip, &own)));
+    }
     let published = Arc::new(own);
     SubnetPlan::Exchange(OwnSubnets { published, in_use, waits_for_others, is_for_probes })
 }

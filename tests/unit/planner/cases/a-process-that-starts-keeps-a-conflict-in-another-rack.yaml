@@ -1,6 +1,6 @@
 why: >-
   Its routes do not wait for the Leases of subnets. Only an address that a prober has found in use does, until it is clear that
-  there is no prober (step 2).
+  there is no prober (step 2). It then gets its status, which the route follows.
 config: {bgp_enable: true, bgp_peers: 198.51.100.254:65001}
 steps:
   - given:
@@ -28,5 +28,5 @@ steps:
       - {deleted: {kind: Service, namespace: shop, name: far}}
       - {subnets: {nodes: {}}}
     plan:
-      routes: {192.0.2.10/32: {}}
+      routes: {}
       statuses: {shop/web: {ingress: [192.0.2.10]}}

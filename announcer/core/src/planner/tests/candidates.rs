@@ -121,6 +121,21 @@ fn routed_modes_exchange_subnets_only_to_probe_in_several_subnets() {
 }
 
 #[test]
+fn subnet_of_the_node_keeps_its_prober_when_the_election_runs_on_another_interface() {
+    let mut state = three_racks();
+    let n2 = ("198.51.100.2".parse().unwrap(), NodeName("n2".to_owned()));
+    let addresses = BTreeMap::from([(n2, NodeAddressKind::Primary)]);
+    let changed = ReservedAddressEvent::NodeAddressesChanged(addresses);
+    apply(&mut state, ClusterEvent::Reserved(changed));
+    let table =
+        RoutingTable { id: 198, protocol: 248, route_type: RouteType::UNICAST, clean_up: false };
+    let routed = Config { arp: false, routing_table: Some(table), ..config() };
+    let plan = plan_subnets(&BTreeMap::new(), &state.common, &routed);
+    let SubnetPlan::Exchange(own) = plan else { panic!("{plan:?}") };
+    assert_eq!(own.in_use, ["192.0.2.0/24".parse().unwrap()].into());
+}
+
+#[test]
 fn services_wait_for_the_first_answer_about_subnets() {
     let mut state = three_racks();
     apply(&mut state, ClusterEvent::SubnetsAwaited);
