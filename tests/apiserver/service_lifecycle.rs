@@ -13,7 +13,7 @@ use tests::cluster::service::{NewService, TestService, allocated, reported};
 use tests::cluster::{LATER, SOON, wait};
 use tests::local::cloud_provider_with;
 use tests::process::Running;
-use types::annotations::{ALLOCATION, LOADBALANCER_IPS};
+use types::annotations::{ALLOCATION, FORWARD_UPNP, LOADBALANCER_IPS, PORT_MAPPINGS};
 
 const NAMESPACE: &str = "default";
 /// The class of a provider in class mode that is told no other.
@@ -243,5 +243,21 @@ async fn pool_edit_serves_pending_services() -> Result<()> {
             assert!(told <= 1, "{}: {told} Events {reason}", service.name);
         }
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn address_that_a_router_may_still_forward_to_is_chosen_last() -> Result<()> {
+    let (mapped, other): (IpAddr, IpAddr) = ("198.51.100.1".parse()?, "198.51.100.2".parse()?);
+    let scene = Scenario::set(&json!({"range-global": format!("{mapped}-{other}")}), None).await?;
+    let public = scene.create(NewService::called("public").annotated(FORWARD_UPNP, "true")).await?;
+    assert_eq!(public.allocated(LATER).await?, [mapped]);
+    // No announcer runs, which would remove the mapping.
+    let record = json!({PORT_MAPPINGS: format!("{mapped}:80/TCP PCP 80")});
+    public.change(&json!({"metadata": {"annotations": record}})).await?;
+    public.delete().await?;
+
+    assert_eq!(scene.expose("console").await?.allocated(SOON).await?, [other]);
+    assert_eq!(scene.expose("last").await?.allocated(SOON).await?, [mapped]);
     Ok(())
 }

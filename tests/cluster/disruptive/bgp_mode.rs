@@ -15,6 +15,7 @@ use tests::cluster::workspace::{GREETING, Workspace};
 use tests::cluster::{Cluster, LATER, wait};
 use tests::documents::commands;
 use tests::e2e_hosts::{NODES, ipv4, number_of};
+use tests::lan::JUDGE;
 use tests::lan::remote_hosts::Beyond;
 use tests::local::{binary, root};
 use tests::process::{kubectl, output};
@@ -96,6 +97,9 @@ async fn routed_client_is_served_by_every_node_with_an_endpoint() -> Result<()> 
     // One pod answers for each connection; with enough of them, all do, which takes all nodes that have one.
     let pods = servers(&cluster, address, 60).await?;
     ensure!(pods.len() == 4, "{pods:?} on {nodes:?} have answered");
+    let mut ping = cluster.bed.on(CLIENT, "busybox");
+    ping.args(["ping", "-c", "1", "-W", "5", &address.to_string()]);
+    output(ping).await?;
     let end = ["-n", &workspace.name, "scale", "deployment", "web", "--replicas=0"];
     output(kubectl(&end)).await?;
     wait::answer("no way without an endpoint", LATER, || async {
@@ -146,4 +150,29 @@ async fn routing_table_mode_installs_route_on_every_node() -> Result<()> {
         await_no_route(node).await?;
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn address_of_a_host_gets_no_route_until_the_host_has_given_it_up() -> Result<()> {
+    let cluster = Cluster::without_announcers().await?;
+    let router =
+        Router::start(Program::Frr, |program| cluster.bed.on("router", program), &neighbors()?)
+            .await?;
+    let workspace = Workspace::with_backend(&cluster, "mistyped").await?;
+    let taken = ipv4(231);
+    let _pool = cluster.pool(&format!("cidr-{}", workspace.name), &format!("{taken}/32")).await?;
+    set_up("docs/guides/bgp.md").await?;
+    // It goes by itself if the test fails.
+    let host_address = format!("{taken}/24 dev eth0 valid_lft 300 preferred_lft 300");
+    cluster.bed.ip(JUDGE, &format!("address add {host_address}\n")).await?;
+    let service = workspace.expose("web").await?;
+    service.event("AddressConflict", LATER).await?;
+    let paths = router.paths(taken.into()).await?;
+    ensure!(paths.is_empty(), "the router has {paths:?}");
+
+    cluster.bed.ip(JUDGE, &format!("address del {host_address}\n")).await?;
+    ensure!(service.addresses_within(LATER).await? == [taken]);
+    // kubeadm excludes the control plane from load balancers.
+    let workers = NODES.len() - 1;
+    next_hops_in_kernel(|program| cluster.bed.on("router", program), taken, workers, LATER).await
 }

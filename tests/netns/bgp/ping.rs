@@ -2,8 +2,11 @@
 
 use super::fixture::SOON;
 use crate::dhcp::fixture::shell;
-use anyhow::{Result, ensure};
+use announcer_core::ping_replies::{ADDRESS_SET, RENEW_INTERVAL};
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
 use std::net::IpAddr;
+use tests::l2_cluster::api_uplink::Way;
 use tests::lan::Lan;
 use tests::lost_nodes::nft;
 use tests::routed_segment::{FAR, ROUTER, RoutedSegment, VIP, VIPS, start_frr};
@@ -70,4 +73,36 @@ async fn ping_is_answered_after_a_failover_and_an_ended_process_leaves_no_table(
     let tables = nft(&lab.segment, "n1", "list tables").await?;
     ensure!(!tables.contains("kube-vip.ping"), "{tables}");
     Ok(())
+}
+
+#[tokio::test]
+async fn process_without_the_api_server_renews_the_table_of_the_one_before() -> Result<()> {
+    let mut lab = RoutedSegment::make(1).await?;
+    lab.segment.expose("web", &[VIP], lab.segment.nodes()).await?;
+    // It stands for a route that the router keeps during a graceful restart.
+    lab.segment.ip(ROUTER, &format!("route add {VIP} via 198.18.0.11\n")).await?;
+    lab.start("n1")?;
+    wait::answer("a reply", SOON, || ping(&lab.segment, FAR, VIP)).await?;
+    lab.segment.announcer("n1")?.kill().await?;
+
+    // As if the process had been dead for a minute.
+    let tables = nft(&lab.segment, "n1", "list tables ip").await?;
+    let table = tables.split_whitespace().find(|word| word.starts_with("kube-vip.ping"));
+    let set = format!("ip {} {ADDRESS_SET}", table.context("no table")?);
+    let nearly_expired = RENEW_INTERVAL.as_secs() - 1;
+    let change =
+        format!("flush set {set}\nadd element {set} {{ {VIP} timeout {nearly_expired}s }}");
+    nft(&lab.segment, "n1", &change).await?;
+
+    lab.segment.api_way("n1", Way::Refused).await?;
+    lab.start("n1")?;
+    wait::answer("the renewal", SOON, || async {
+        let listed = shell(&lab.segment, "n1", &format!("nft --json list set {set}")).await?;
+        let listed: Value = serde_json::from_str(&listed)?;
+        let expires = listed["nftables"][1]["set"]["elem"][0]["elem"]["expires"].as_u64();
+        ensure!(expires > Some(nearly_expired), "{listed}");
+        Ok(())
+    })
+    .await?;
+    ping(&lab.segment, FAR, VIP).await
 }
