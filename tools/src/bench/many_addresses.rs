@@ -23,8 +23,8 @@ const NODES: u32 = 2;
 const MOST: u32 = 10_000;
 /// The time over which processor time is measured; /proc counts it in hundredths of a second.
 const MEASURED: Duration = Duration::from_secs(40);
-/// Takeovers of one address, of which the median counts.
-const SINGLE_TAKEOVERS: usize = 7;
+/// Takeovers of up to 500 addresses, of which the median counts.
+const SMALL_TAKEOVERS: usize = 7;
 
 /// What one program takes with some number of addresses.
 #[derive(Debug, Default)]
@@ -171,7 +171,7 @@ async fn announcer(
     let figures =
         if count == 1_000 { Figures::default() } else { steady(segment, &process, count).await? };
     let mut takeovers = Vec::new();
-    for _ in 0..if count == 1 { SINGLE_TAKEOVERS } else { 1 } {
+    for _ in 0..if count <= 500 { SMALL_TAKEOVERS } else { 1 } {
         takeovers.push(take_over(segment, *nodes, count).await?);
         nodes.reverse();
     }
@@ -267,6 +267,8 @@ async fn take_over(
     [owner, standby]: [&str; 2],
     count: u32,
 ) -> Result<Takeover> {
+    // The takeover before this one may have stopped it.
+    segment.announcer(standby)?.signal("CONT").await?;
     let process = PodProcess::outside(segment.announcer(standby)?.pid()?);
     let (capture, mac) = (Capture::start(segment).await?, segment.mac(standby).await?);
     // Before the time starts, because it waits until the nodes have settled.
