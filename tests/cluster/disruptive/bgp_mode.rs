@@ -21,6 +21,7 @@ use tests::local::{binary, root};
 use tests::process::{kubectl, output};
 use tests::routers::{Program, Router, neighbor, next_hops_in_kernel};
 use tokio::process::Command;
+use types::annotations::LOADBALANCER_IPS;
 use types::bgp::AsNumber;
 
 /// The first router in the document, and the one here; nobody is the second.
@@ -160,12 +161,12 @@ async fn address_of_a_host_gets_no_route_until_the_host_has_given_it_up() -> Res
             .await?;
     let workspace = Workspace::with_backend(&cluster, "mistyped").await?;
     let taken = ipv4(231);
-    let _pool = cluster.pool(&format!("cidr-{}", workspace.name), &format!("{taken}/32")).await?;
     set_up("docs/guides/bgp.md").await?;
     // It goes by itself if the test fails.
     let host_address = format!("{taken}/24 dev eth0 valid_lft 300 preferred_lft 300");
     cluster.bed.ip(JUDGE, &format!("address add {host_address}\n")).await?;
-    let service = workspace.expose("web").await?;
+    let mistyped = NewService::called("web").annotated(LOADBALANCER_IPS, &taken.to_string());
+    let service = workspace.create(mistyped).await?;
     service.event("AddressConflict", LATER).await?;
     let paths = router.paths(taken.into()).await?;
     ensure!(paths.is_empty(), "the router has {paths:?}");
