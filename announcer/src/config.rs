@@ -40,6 +40,7 @@ use announcer_core::cloud::options::NOTIFY_COMMAND;
 use announcer_core::election::ElectionPolicy;
 use announcer_core::election::fence_time::{fence_time, short_fence_time};
 use announcer_core::election::frame::HelloKey;
+use announcer_core::election::frame::headers::non_owner_port;
 use announcer_core::election::options::{
     HELLO_KEY_FILE, LEADER_ELECTION, LOSE_LEADERSHIP, LOSE_LEADERSHIP_TIMEOUT,
     SERVICES_LEADER_ELECTION,
@@ -155,6 +156,11 @@ impl DaemonConfig {
     /// Returns whether the process has a load balancer, or may get one by a reload. It follows its file then.
     pub(crate) const fn runs_balancer(&self) -> bool {
         matches!(self.mode, Mode::Standalone(_)) || !self.load_balancers.is_empty()
+    }
+
+    /// Returns the UDP port of the messages of direct server return.
+    pub(crate) const fn dsr_port(&self) -> u16 {
+        non_owner_port(self.hello.port)
     }
 
     /// Returns the ports that this process listens on or checks. No Service may take them on the

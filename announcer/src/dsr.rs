@@ -20,7 +20,6 @@ use announcer_core::dsr::message::{AddressId, Key, cluster_id};
 use announcer_core::dsr::plan::{Admission, DsrServices, InterfacePlan, admit};
 use announcer_core::dsr::report::{AddressReport, Problem, problems_to_report};
 use announcer_core::dsr::{Input, Output, Steering, SteeringOptions};
-use announcer_core::election::frame::headers::non_owner_port;
 use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::forwarding_advert::RingState;
 use announcer_core::model::hello::{BootId, Sender};
@@ -70,7 +69,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         arp_budget: context.arp_budget.clone(),
         sender: config.hello.sender.clone(),
         interval: config.hello.interval.unwrap_or_default(),
-        port: non_owner_port(config.hello.port),
+        port: config.dsr_port(),
         key: context.files.hello_key.as_ref().map(|key| key.derive("dsr")),
     };
     let has_hellos = config.planner.hellos;

@@ -2,6 +2,7 @@
 //! waits for.
 
 mod address_order;
+mod conntrack_flush;
 pub mod gratuitous_arp;
 mod host_addresses;
 pub mod manager;
@@ -18,7 +19,6 @@ use crate::net::link_monitor::LinkMonitorMetrics;
 use crate::port_filter;
 use crate::vip::manager::{VipManagerConfig, VipManagerInputs, VipManagerOutputs, VipMetrics};
 use announcer_core::election::frame::BOOT_ID_OFFSET;
-use announcer_core::election::frame::headers::non_owner_port;
 use announcer_core::fence::scope::{Layer2Plan, has_layer2_group};
 use announcer_core::fence::table::HelloMatch;
 use announcer_core::planner::Plan;
@@ -72,7 +72,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<In
         arp: config.planner.arp,
         loopback_is_global: config.lo_global_scope,
         own_hello: has_fences.then_some(own_hello),
-        dsr_port: non_owner_port(config.hello.port),
+        dsr_port: config.dsr_port(),
+        tables_wait: manager::TABLES_WAIT,
         lease_duration: config.election.settings.duration,
         fence_time_rx: context.fence_time.subscribe(),
         previous: previous.clone(),

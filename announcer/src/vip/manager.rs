@@ -16,6 +16,7 @@ use crate::net::tcp_sockets;
 use crate::port_filter::PortFilter;
 use crate::port_filter::report::PortFilterReport;
 use crate::vip::address_order::AddressOrder;
+use crate::vip::conntrack_flush::ConntrackFlusher;
 use crate::vip::gratuitous_arp::{AnnounceMetrics, Announcer};
 use crate::vip::host_addresses::HostAddresses;
 use crate::vip::tables::{InstalledTables, TableManager, WantedTables};
@@ -105,6 +106,8 @@ pub struct VipManagerConfig {
     pub own_hello: Option<HelloMatch>,
     /// Port of the messages of direct server return.
     pub dsr_port: u16,
+    /// Time for which a new address waits for its tables, unless its owner was lost.
+    pub tables_wait: Duration,
     /// Duration of a Lease.
     pub lease_duration: Duration,
     /// How long the kernel answers for a process that has stopped sending hellos.
@@ -243,6 +246,7 @@ async fn run_vip_manager(
         tables_rx,
         tables: InstalledTables::default(),
         are_tables_new: false,
+        flusher: ConntrackFlusher::start(),
         waiting: BTreeMap::new(),
         leaving_fence: BTreeMap::new(),
         forwarding_rx,
@@ -286,7 +290,7 @@ fn first_ipv4(addresses: &BTreeSet<IpAddr>) -> Option<Ipv4Addr> {
 /// Time for which an address whose owner was lost waits for its fence.
 const TAKEOVER_WAIT: Duration = Duration::from_millis(25);
 /// The same for any other address. Its former owner mostly still answers, or has connections that need the forwarding table.
-const TABLES_WAIT: Duration = Duration::from_millis(500);
+pub const TABLES_WAIT: Duration = Duration::from_millis(500);
 /// Timeout of a netlink request, so that a lost response does not stop the loop.
 const NETLINK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which an interrupted round of renewals goes on. A short lifetime does not last for two rounds that are left out.
@@ -322,6 +326,7 @@ pub(crate) struct VipManager {
     /// The latest value of that channel.
     tables: InstalledTables,
     are_tables_new: bool,
+    flusher: ConntrackFlusher,
     /// Addresses that are to be added.
     waiting: BTreeMap<InterfaceAddress, Waiting>,
     /// Addresses that were taken out of a fence, with that revision. An older report may still list them.
@@ -366,17 +371,18 @@ pub(crate) struct VipManager {
 struct Waiting {
     /// The first revision of the tables that has it.
     revision: u64,
+    /// Its Service asks for a flush. That has no deadline, because it would end new connections if it came late.
     needs_flush: bool,
     /// Until then other addresses are not announced again. `None` once adding it has failed.
     expected_by: Option<Instant>,
-    /// When it is added without them. `None` if its Service asks for a flush, which would end new connections if it came late.
-    deadline: Option<Instant>,
+    /// When it is added without the tables.
+    deadline: Instant,
 }
 
 impl Waiting {
-    fn is_over(&self, tables: &InstalledTables, now: Instant) -> bool {
-        let done = if self.needs_flush { tables.flushed_revision } else { tables.revision };
-        done >= self.revision || self.deadline.is_some_and(|deadline| now >= deadline)
+    fn is_over(&self, tables_revision: u64, flushed_revision: u64, now: Instant) -> bool {
+        let is_flushed = !self.needs_flush || flushed_revision >= self.revision;
+        is_flushed && (tables_revision >= self.revision || now >= self.deadline)
     }
 }
 
@@ -411,6 +417,7 @@ impl VipManager {
                     changed.context("the nftables thread failed")?;
                     if !self.read_tables() { continue }
                 }
+                changed = self.flusher.changed() => changed.context("the flush of conntrack entries failed")?,
                 () = sleep_until(next_deadline) => {}
                 () = std::future::ready(()), if self.needs_sync => {}
                 _ = tick.tick() => if !self.renew().await { continue },
@@ -418,7 +425,7 @@ impl VipManager {
             }
             let started_at = Instant::now();
             self.sync().await;
-            let deadlines = self.waiting.values().filter_map(|waiting| waiting.deadline);
+            let deadlines = self.waiting.values().map(|waiting| waiting.deadline);
             next_deadline = deadlines.filter(|deadline| *deadline > started_at).min();
             if self.shutting_down && self.has_only_vips_that_stay() {
                 self.uninstall_tables().await;
@@ -706,16 +713,19 @@ impl VipManager {
                 let needs_flush = rules.flush_conntrack.contains(&vip);
                 let is_urgent = self.takeover_timer.is_pending(&address.interface, vip)
                     && !self.is_forwarded(&address.interface, vip);
-                let wait = if is_urgent { TAKEOVER_WAIT } else { TABLES_WAIT };
+                let wait = if is_urgent { TAKEOVER_WAIT } else { self.config.tables_wait };
                 Waiting {
                     revision,
                     needs_flush,
-                    expected_by: Some(now + TABLES_WAIT),
-                    deadline: (!needs_flush).then(|| now + wait),
+                    expected_by: Some(now + self.config.tables_wait),
+                    deadline: now + wait,
                 }
             });
             self.waiting.insert(address, waiting);
         }
+        let to_flush = self.waiting.iter().filter(|(_, waiting)| waiting.needs_flush);
+        let to_flush = to_flush.map(|(address, waiting)| (address.clone(), waiting.revision));
+        self.flusher.request(to_flush.collect());
         let interfaces = wanted_fences(ownership, wanted, self.host.network());
         let fences = self.update_fence_scope(&interfaces, ownership);
         let service_vips = added_vips(wanted, self.wanted.control_plane(), self.host.network());
@@ -727,16 +737,12 @@ impl VipManager {
             || before.service_vips != service_vips
         {
             self.record_addresses_leaving_fence(&before.fences, &fences, revision);
-            let to_flush = self.waiting.iter().filter(|(_, waiting)| waiting.needs_flush);
-            let to_flush =
-                to_flush.map(|(address, waiting)| (address.clone(), waiting.revision)).collect();
             let tables = WantedTables {
                 revision,
                 interfaces,
                 fences,
                 port_rules,
                 service_vips,
-                to_flush,
                 restarting: None,
             };
             self.wanted_tables_tx.send_replace(Arc::new(tables));
@@ -844,7 +850,12 @@ impl VipManager {
         }
         self.take_tables();
         let now = Instant::now();
-        let ready = self.waiting.iter().filter(|(_, waiting)| waiting.is_over(&self.tables, now));
+        let (tables_revision, flushed_revision) =
+            (self.tables.revision, self.flusher.flushed_revision());
+        let ready = self
+            .waiting
+            .iter()
+            .filter(|(_, waiting)| waiting.is_over(tables_revision, flushed_revision, now));
         let ready: Vec<_> = ready.map(|(address, _)| address.clone()).collect();
         let count = ready.len().div_ceil(VIP_BATCH_SIZE);
         let mut renewed_at = now;

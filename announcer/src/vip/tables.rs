@@ -1,4 +1,4 @@
-//! The nftables thread: fences, the port filter, forwarding tables and conntrack.
+//! The nftables thread: fences, the port filter and forwarding tables.
 //!
 //! ```text
 //!   VIP thread --WantedTables, numbered--> nftables thread --InstalledTables, with that number--> VIP thread
@@ -11,11 +11,10 @@ use crate::fence::manager::{FenceManager, FencedAddresses};
 use crate::forwarding::ForwardingTables;
 use crate::heartbeat::Heartbeat;
 use crate::kernel_features;
-use crate::net::conntrack;
 use crate::port_filter::PortFilter;
 use announcer_core::fence::WantedFences;
 use announcer_core::kernel_features::KernelFeature;
-use announcer_core::model::interface::{InterfaceAddress, InterfaceName};
+use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::lifetime::Lifetime;
 use announcer_core::model::traffic_rules::TrafficRules;
 use announcer_core::port_filter::FilterRules;
@@ -46,8 +45,6 @@ pub(super) struct WantedTables {
     pub(super) port_rules: Option<Arc<TrafficRules>>,
     /// The addresses that this node has for Services, or is about to add.
     pub(super) service_vips: BTreeSet<Vip>,
-    /// New addresses whose conntrack entries are deleted, with the revision that has first asked for it.
-    pub(super) to_flush: BTreeMap<InterfaceAddress, u64>,
     /// Set at the end: the interfaces whose addresses stay while the process restarts.
     pub(super) restarting: Option<BTreeSet<InterfaceName>>,
 }
@@ -57,8 +54,6 @@ pub(super) struct WantedTables {
 pub(super) struct InstalledTables {
     /// The revision whose tables are installed, as far as that is possible.
     pub(super) revision: u64,
-    /// The revision whose conntrack entries are deleted.
-    pub(super) flushed_revision: u64,
     /// `None` for an interface that should have a fence and has none.
     pub(super) fences: BTreeMap<InterfaceName, Option<FencedAddresses>>,
     /// Whether the kernel can answer for a process that restarts.
@@ -136,11 +131,6 @@ impl TableManager {
             installed.fences = self.fences.fenced();
             installed.can_restart = installed.fences.values().any(Option::is_some)
                 && kernel_features::has(KernelFeature::SetDeletion);
-            send_if_changed(&installed_tx, installed.clone());
-            let new =
-                wanted.to_flush.iter().filter(|(_, since)| **since > installed.flushed_revision);
-            conntrack::flush_conntrack(&new.map(|(address, _)| address.ip).collect());
-            installed.flushed_revision = wanted.revision;
             send_if_changed(&installed_tx, installed.clone());
         }
     }

@@ -8,6 +8,7 @@ use crate::kernel::fence::{ENDLESS, NONE, all};
 use announcer::fence::PreviousFences;
 use announcer::heartbeat::Heartbeat;
 use announcer::net::link_monitor::LinkMonitorMetrics;
+use announcer::port_filter::report::PortFilterReport;
 use announcer::vip::manager::{
     self, LatestPortRules, VipManagerConfig, VipManagerInputs, VipManagerOutputs, VipMetrics,
 };
@@ -46,6 +47,7 @@ struct Fixture {
     control_plane_tx: watch::Sender<Option<BTreeSet<IpAddr>>>,
     shutdown_tx: watch::Sender<bool>,
     installed_rx: watch::Receiver<Arc<InstalledByInterface>>,
+    port_filter_rx: watch::Receiver<PortFilterReport>,
     ended_rx: oneshot::Receiver<anyhow::Result<()>>,
     registry: Registry,
     segment: Segment,
@@ -53,7 +55,7 @@ struct Fixture {
 
 impl Fixture {
     fn start(segment: Segment) -> Self {
-        Self::start_with(segment, None, Duration::from_millis(500))
+        Self::start_with_settings(segment, |_| {})
     }
 
     fn start_with(
@@ -61,30 +63,29 @@ impl Fixture {
         own_hello: Option<HelloMatch>,
         fence_timeout: Duration,
     ) -> Self {
-        // One beat is enough for a test.
-        let heartbeat = Heartbeat::new(Clock::start(), Duration::from_secs(600));
-        eventually("the clock has moved on", || {
-            heartbeat.beat();
-            heartbeat.is_fresh().then_some(())
-        });
-        Self::start_with_heartbeat(segment, own_hello, fence_timeout, heartbeat)
+        Self::start_with_settings(segment, |settings| {
+            settings.own_hello = own_hello;
+            settings.fence_time_rx = watch::channel(fence_timeout).1;
+        })
     }
 
-    fn start_with_heartbeat(
-        segment: Segment,
-        own_hello: Option<HelloMatch>,
-        fence_timeout: Duration,
-        election_heartbeat: Heartbeat,
-    ) -> Self {
+    fn start_with_settings(segment: Segment, change: impl FnOnce(&mut VipManagerConfig)) -> Self {
+        // One beat is enough for a test.
+        let election_heartbeat = Heartbeat::new(Clock::start(), Duration::from_secs(600));
+        eventually("the clock has moved on", || {
+            election_heartbeat.beat();
+            election_heartbeat.is_fresh().then_some(())
+        });
         let previous = previous_fences(&segment);
-        let settings = VipManagerConfig {
+        let mut settings = VipManagerConfig {
             instance: "svc".to_owned(),
             arp: true,
             loopback_is_global: false,
-            own_hello,
+            own_hello: None,
             dsr_port: 2120,
+            tables_wait: manager::TABLES_WAIT,
             lease_duration: Duration::from_secs(600),
-            fence_time_rx: watch::channel(fence_timeout).1,
+            fence_time_rx: watch::channel(Duration::from_millis(500)).1,
             previous,
             announce_interval: Some(ArpInterval {
                 duration: Duration::from_secs(3),
@@ -94,6 +95,7 @@ impl Fixture {
             heartbeat: Heartbeat::new(Clock::start(), Duration::from_secs(600)),
             election_heartbeat,
         };
+        change(&mut settings);
         let mut registry = Registry::default();
         let links = LinkMonitorMetrics::register(&mut registry);
         let metrics = VipMetrics::register(&mut registry, links);
@@ -115,7 +117,7 @@ impl Fixture {
             shutdown_rx,
         };
         let network_tx = watch::Sender::new(Arc::default());
-        let port_filter_tx = watch::Sender::default();
+        let (port_filter_tx, port_filter_rx) = watch::channel(PortFilterReport::default());
         let outputs = VipManagerOutputs { installed_tx, network_tx, port_filter_tx };
         let started = segment
             .node
@@ -129,6 +131,7 @@ impl Fixture {
             control_plane_tx,
             shutdown_tx,
             installed_rx,
+            port_filter_rx,
             ended_rx,
             registry,
             segment,
@@ -233,10 +236,12 @@ fn open<const N: usize>(ports: [(&str, OpenPorts); N]) -> TrafficRules {
 
 #[test]
 fn port_filter_follows_owned_vips_and_their_ports() {
-    let mut fixture = Fixture::start(Segment::make());
+    // With a long wait for the tables, the order shows also on a busy machine.
+    let mut fixture = Fixture::start_with_settings(Segment::make(), |settings| {
+        settings.tables_wait = Duration::from_secs(600);
+    });
     let ports = || [("192.0.2.7", only(80)), ("fd00::7", only(53)), ("192.0.2.8", only(90))];
-    // With a flush the wait for the tables has no deadline, so the order shows also on a busy machine.
-    let flush_conntrack = BOTH.into_iter().map(vip).collect();
+    let flush_conntrack = [vip("fd00::7")].into();
     fixture.set_port_rules(TrafficRules { flush_conntrack, ..open(ports()) });
     fixture.own(&["192.0.2.7", "fd00::7"]);
     fixture.until_installed(&["192.0.2.7", "fd00::7"]);
@@ -256,6 +261,31 @@ fn port_filter_follows_owned_vips_and_their_ports() {
     eventually("the last guarded address is gone", || {
         fixture.port_filters().is_empty().then_some(())
     });
+}
+
+#[test]
+fn addresses_are_added_while_the_port_filter_is_stuck() {
+    let mut fixture = Fixture::start(Segment::make());
+    let port_filter_rx = fixture.port_filter_rx.clone();
+    // The nftables thread stops at its next report of the filter, and stays there until this is dropped.
+    let read_lock = port_filter_rx.borrow();
+    let mut port = 1000;
+    eventually("an address is added before its filter", || {
+        port += 1;
+        fixture.set_port_rules(open([("192.0.2.8", only(port))]));
+        for vips in [[].as_slice(), &["192.0.2.8"]] {
+            fixture.own(vips);
+            fixture.until_installed(vips);
+        }
+        (!fixture.port_filters().contains(&format!("tcp . {port}"))).then_some(())
+    });
+
+    let ports = open([("192.0.2.7", only(80)), ("192.0.2.8", only(90))]);
+    fixture.set_port_rules(TrafficRules { flush_conntrack: [vip("192.0.2.7")].into(), ..ports });
+    fixture.own(&["192.0.2.7", "192.0.2.8"]);
+    fixture.until_installed(&["192.0.2.7", "192.0.2.8"]);
+    drop(read_lock);
+    fixture.until_listed(&["192.0.2.7 . tcp . 80", "192.0.2.8 . tcp . 90"]);
 }
 
 #[test]
@@ -307,13 +337,10 @@ fn fence_that_never_opens_is_replaced_by_short_lifetimes() {
 #[test]
 fn expiry_is_counted_while_the_election_catches_up_after_a_pause() {
     let heartbeat = Heartbeat::new(Clock::start(), Duration::from_secs(1));
-    let fence_timeout = Duration::from_millis(500);
-    let fixture = Fixture::start_with_heartbeat(
-        Segment::make(),
-        Some(OURS),
-        fence_timeout,
-        heartbeat.clone(),
-    );
+    let fixture = Fixture::start_with_settings(Segment::make(), |settings| {
+        settings.own_hello = Some(OURS);
+        settings.election_heartbeat = heartbeat.clone();
+    });
     fixture.own(&["192.0.2.7"]);
     eventually("the lifetime is short", || {
         heartbeat.beat();
