@@ -71,9 +71,11 @@ pub(super) fn occupied_routed_vip(eligible: &EligibleService<'_>, state: &State)
     unconfirmed.find(|vip| state.ownership.probe_result(*vip) == Some(true))
 }
 
-/// Returns whether the condition of `eligible` says that another host answers for `vip`.
-fn is_found_in_use(eligible: &EligibleService<'_>, vip: Vip) -> bool {
-    eligible.service.ready().and_then(Ready::occupied_address) == Some(vip)
+/// Returns whether the condition of `eligible` says that another host answers for one of its addresses. It names only the first,
+/// so the other new ones may belong to that host, too.
+fn is_found_in_use(eligible: &EligibleService<'_>) -> bool {
+    let occupied = eligible.service.ready().and_then(Ready::occupied_address);
+    occupied.is_some_and(|vip| eligible.vips.contains(&vip))
 }
 
 /// Decides which addresses need a probe.
@@ -175,7 +177,7 @@ impl<'a> ProbeRule<'a> {
             // Another segment may probe it. Without a prober an owner must not wait, because only it writes the status.
             !eligible.has_owner()
                 && !self.resolver.is_on_link(vip.ip())
-                && (self.state.cluster.subnets.contains(*vip) || is_found_in_use(eligible, *vip))
+                && (self.state.cluster.subnets.contains(*vip) || is_found_in_use(eligible))
         });
         vips
     }
@@ -213,7 +215,7 @@ impl<'a> ProbeRule<'a> {
         let subnets = &self.state.cluster.subnets;
         let has_prober = match subnets.probers() {
             // A process that starts does not wait for the Leases, and must not undo what a prober has found.
-            Probers::Unknown => is_found_in_use(eligible, vip),
+            Probers::Unknown => is_found_in_use(eligible),
             Probers::BySubnet(_) => {
                 subnets.probers().of(vip).is_some_and(|node| node != self.this_node)
             }
