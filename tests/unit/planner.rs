@@ -77,6 +77,7 @@
 //! | `openPorts: {192.0.2.10: [80/TCP]}` | ports that the packet filter lets through; `all` |
 //! | `restrictedPorts: {192.0.2.10: {80/TCP: [10.0.0.0/8]}}` | the clients that ports with source ranges admit |
 //! | `answersPing: [192.0.2.10]` | routed VIPs at which this node answers ping |
+//! | `silentToProbes: [192.0.2.10]` | attached VIPs that do not reply to the ping of a probe |
 //! | `flushConntrack: [192.0.2.10]` | VIPs whose connections are forgotten at a takeover |
 //! | `peers: {198.51.100.254: {localAS: 65000}}` | BGP peers; of each, only the fields named here are compared |
 //! | `routes: {192.0.2.10/32: {med: 10}}` | routes announced by BGP, with all their attributes |

@@ -15,8 +15,8 @@
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
 use crate::model::state::State;
-use crate::wire::echo::ECHO_TAG;
-use crate::wire::nftables::rule::{Field, ICMP_TYPE, Rule, daddr, icmp, th};
+use crate::wire::echo::{self, ECHO_TAG};
+use crate::wire::nftables::rule::{Rule, daddr};
 use crate::wire::nftables::uapi::{NF_INET_LOCAL_OUT, NF_INET_PRE_ROUTING};
 use crate::wire::nftables::{Batch, Element, KeyType, Set, TableName};
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,7 +36,6 @@ pub const LIFETIME: Duration = Duration::from_secs(90);
 pub const ADDRESS_SET: &str = "addresses";
 /// Before kube-proxy, whose rules would be searched in vain.
 const PRIORITY: i32 = -101;
-const IDENTIFIER_AND_SEQUENCE: Field = th(4, 4);
 const MAX_ELEMENTS_PER_STEP: usize = 1_000;
 
 /// Replaces what is `planned` for `vips` by the addresses of the `announced` Services at which this node answers.
@@ -111,13 +110,9 @@ impl PingReplies {
     #[must_use]
     pub fn install_steps(&self, name: &TableName, receiver: IpAddr) -> Vec<Batch> {
         let family = Family::of(receiver);
-        // RFC 792; RFC 4443 section 4.1.
-        let echo_request = if family == Family::V4 { 8 } else { 128 };
-        let rule = Rule::new()
-            .l4proto(icmp(family))
-            .eq(ICMP_TYPE, [echo_request])
+        let rule = echo::is_request(Rule::new(), family)
             // A node that probes the address through a router with proxy ARP would take the reply for that of a host.
-            .ne(IDENTIFIER_AND_SEQUENCE, ECHO_TAG)
+            .ne(echo::TAG_FIELD, ECHO_TAG)
             .in_set(daddr(family), &address_set(family))
             .dnat_to_address(receiver);
         let mut table =

@@ -5,6 +5,7 @@
 //! | --- | --- | --- |
 //! | other ports are closed | on the node that has the address | every interface but `lo` |
 //! | source ranges hold | on every node, because direct server return passes packets on before any filter | uplinks |
+//! | the ping of a probe gets no reply | on a node that has attached a routed address before it is in a status | every interface but `lo` |
 
 pub mod changes;
 pub mod options;
@@ -32,6 +33,8 @@ pub struct FilterRules {
     pub restricted_ports: RestrictedPortsByVip,
     /// The interfaces by which those clients arrive.
     pub uplinks: BTreeSet<InterfaceName>,
+    /// The addresses that must not reply to the ping of a probe.
+    pub unconfirmed: BTreeSet<Vip>,
 }
 
 impl FilterRules {
@@ -43,8 +46,12 @@ impl FilterRules {
             open_ports: BTreeMap::new(),
             restricted_ports: plan.restricted_ports.clone(),
             uplinks: plan.uplinks.clone(),
+            unconfirmed: BTreeSet::new(),
         };
         for vip in vips {
+            if plan.unconfirmed.contains(&vip) {
+                rules.unconfirmed.insert(vip);
+            }
             match plan.open_ports.get(&vip) {
                 Some(OpenPorts::All) => {}
                 Some(OpenPorts::Only(ports)) => {
@@ -68,7 +75,9 @@ impl FilterRules {
     /// Returns whether no table is needed.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.open_ports.is_empty() && self.restricted_ports.is_empty()
+        self.open_ports.is_empty()
+            && self.restricted_ports.is_empty()
+            && self.unconfirmed.is_empty()
     }
 
     /// Returns whether some Service admits no client of a family that it has an address of.

@@ -75,9 +75,7 @@ async fn proxy_arp_router_blocks_only_the_address_of_a_live_host() -> Result<()>
 }
 
 /// n2 lacks the subnet, so it has the route and answers ping before n1 has ended its probes.
-#[tokio::test]
-async fn proxy_arp_router_does_not_make_another_node_count_as_a_host() -> Result<()> {
-    let mut lab = RoutedSegment::make(2).await?;
+async fn node_without_the_subnet_does_not_count_as_a_host(mut lab: RoutedSegment) -> Result<()> {
     lab.segment.ip("n1", "address add 198.19.9.11/24 dev eth0\n").await?;
     let on_router =
         format!("address add 198.19.9.1/24 dev eth0\nroute add {FREE_IN_RACK} via {}\n", ipv4(12));
@@ -94,6 +92,18 @@ async fn proxy_arp_router_does_not_make_another_node_count_as_a_host() -> Result
     ensure!(free.addresses().await.with_context(|| lab.segment.last_lines())? == [FREE_IN_RACK]);
     ensure!(free.events("AddressConflict").await?.is_empty(), "{FREE_IN_RACK} counts as in use");
     Ok(())
+}
+
+#[tokio::test]
+async fn proxy_arp_router_does_not_make_another_node_count_as_a_host() -> Result<()> {
+    node_without_the_subnet_does_not_count_as_a_host(RoutedSegment::make(2).await?).await
+}
+
+#[tokio::test]
+async fn proxy_arp_router_does_not_make_an_attached_address_count_as_a_host() -> Result<()> {
+    let mut lab = RoutedSegment::make(2).await?;
+    lab.set("bgp_attach_ip_to_interface", "true");
+    node_without_the_subnet_does_not_count_as_a_host(lab).await
 }
 
 #[tokio::test]

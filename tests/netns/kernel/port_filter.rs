@@ -7,6 +7,7 @@ use announcer::port_filter::PortFilter;
 use announcer::port_filter::report::PortFilterReport;
 use announcer_core::port_filter::FilterRules;
 use announcer_core::wire::dsr;
+use announcer_core::wire::echo::{self, ECHO_TAG};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tests::netns::{Namespace, Segment, WAIT_TIMEOUT, eventually};
 use tokio::sync::watch;
-use types::address::Vip;
+use types::address::{Family, Vip};
 use types::kubernetes::{Protocol, ServicePort};
 
 const VIPS: [IpAddr; 2] = [
@@ -187,6 +188,46 @@ fn only_open_ports_and_icmp_pass() {
         assert!(ping_passes(&segment, vip));
     }
     assert!(tcp_passes(&segment, NODE, SHUT, ARRIVAL), "the node's own address");
+}
+
+/// Whether `ip` replies to the ping that the peer sends in a probe.
+fn replies_to_probe(segment: &Segment, ip: IpAddr, wait: Duration) -> bool {
+    inside(&segment.peer, move || {
+        let address = SocketAddr::new(ip, 0);
+        let protocol =
+            if ip.is_ipv4() { socket2::Protocol::ICMPV4 } else { socket2::Protocol::ICMPV6 };
+        let domain = socket2::Domain::for_address(address);
+        let mut socket = socket2::Socket::new(domain, socket2::Type::RAW, Some(protocol)).unwrap();
+        socket.connect(&address.into()).unwrap();
+        socket.set_read_timeout(Some(wait)).unwrap();
+        let tag = u32::from_be_bytes(ECHO_TAG);
+        socket.send(&echo::request_without_ip_header(Family::of(ip), tag)).unwrap();
+        let mut packet = [0; 200];
+        while let Ok(length) = socket.read(&mut packet) {
+            if packet[..length].ends_with(&ECHO_TAG) {
+                return true;
+            }
+        }
+        false
+    })
+}
+
+#[test]
+fn unconfirmed_address_drops_only_the_ping_of_a_probe() {
+    let segment = segment();
+    let unconfirmed = BTreeSet::from(VIPS.map(|ip| Vip::new(ip).unwrap()));
+    let only_unconfirmed = FilterRules { unconfirmed, ..FilterRules::default() };
+    let mut filter = Filter::with(&segment.node, only_unconfirmed);
+    for vip in VIPS {
+        assert!(ping_passes(&segment, vip));
+        assert!(tcp_passes(&segment, vip, SHUT, ARRIVAL));
+        assert!(!replies_to_probe(&segment, vip, SILENCE));
+    }
+    assert!(replies_to_probe(&segment, NODE, ARRIVAL), "the node's own address");
+    filter.set(open_at(&[]));
+    for vip in VIPS {
+        assert!(replies_to_probe(&segment, vip, ARRIVAL), "it is in a status now");
+    }
 }
 
 #[test]

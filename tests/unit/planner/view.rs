@@ -132,6 +132,7 @@ fn traffic_rules(rules: &TrafficRules) -> Map<String, Value> {
     object(json!({
         "openPorts": by_text(&rules.open_ports, open_ports),
         "restrictedPorts": by_text(&rules.restricted_ports, |all| restricted_ports(all)),
+        "silentToProbes": texts(&rules.unconfirmed),
         "flushConntrack": texts(&rules.flush_conntrack),
     }))
 }

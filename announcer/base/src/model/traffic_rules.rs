@@ -16,6 +16,8 @@ pub struct TrafficRules {
     pub restricted_ports: RestrictedPortsByVip,
     /// The interfaces of this host by which those clients arrive; empty if no port is restricted.
     pub uplinks: BTreeSet<InterfaceName>,
+    /// New routed VIPs that nodes put on an interface while another node may still probe them.
+    pub unconfirmed: BTreeSet<Vip>,
     /// VIPs whose conntrack entries are deleted when a node takes them over.
     pub flush_conntrack: BTreeSet<Vip>,
     /// VIPs that are reached by routes alone, and whether routers should send each to this node; empty unless connections
@@ -29,11 +31,13 @@ impl TrafficRules {
         for vip in vips {
             self.open_ports.remove(vip);
             self.restricted_ports.remove(vip);
+            self.unconfirmed.remove(vip);
             self.flush_conntrack.remove(vip);
             self.routed.remove(vip);
         }
         self.open_ports.extend(new.open_ports);
         self.restricted_ports.extend(new.restricted_ports);
+        self.unconfirmed.extend(new.unconfirmed);
         self.flush_conntrack.extend(new.flush_conntrack);
         self.routed.extend(new.routed);
     }
@@ -43,6 +47,7 @@ impl TrafficRules {
         vips.iter().all(|vip| {
             self.open_ports.get(vip) == other.open_ports.get(vip)
                 && self.restricted_ports.get(vip) == other.restricted_ports.get(vip)
+                && self.unconfirmed.contains(vip) == other.unconfirmed.contains(vip)
                 && self.flush_conntrack.contains(vip) == other.flush_conntrack.contains(vip)
                 && self.routed.get(vip) == other.routed.get(vip)
         })

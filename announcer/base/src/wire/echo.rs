@@ -2,11 +2,14 @@
 
 use crate::wire::checksum::internet_checksum;
 use crate::wire::ethernet::EtherType;
+use crate::wire::nftables::rule::{Field, ICMP_TYPE, Rule, icmp, th};
 use std::net::IpAddr;
 use types::address::Family;
 
 /// Identifier and sequence number of our requests, by which a socket filter knows the replies.
 pub const ECHO_TAG: [u8; 4] = *b"kvip";
+/// Where a rule of nftables finds the tag.
+pub const TAG_FIELD: Field = th(4, 4);
 
 const ICMP: u8 = 1;
 const ICMPV6: u8 = 58;
@@ -48,6 +51,13 @@ pub fn request_without_ip_header(family: Family, tag: u32) -> Vec<u8> {
         Family::V6 => [128, 0, 0, 0],
     };
     [header, tag].concat()
+}
+
+/// Continues `rule` with what matches the echo requests of `family`, with any tag.
+#[must_use]
+pub fn is_request(rule: Rule, family: Family) -> Rule {
+    let request_type = if family == Family::V4 { 8 } else { 128 };
+    rule.l4proto(icmp(family)).eq(ICMP_TYPE, [request_type])
 }
 
 /// Type of a message with our tag.

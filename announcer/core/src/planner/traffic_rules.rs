@@ -25,6 +25,7 @@ pub(super) fn traffic_rules(
     let mut traffic_rules = TrafficRules {
         open_ports: port_filter::planning::open_ports(&services, state, config),
         restricted_ports: port_filter::planning::restricted_ports(&services),
+        unconfirmed: port_filter::planning::unconfirmed_vips(&services, config),
         ..TrafficRules::default()
     };
     for eligible in announced.iter().filter(|eligible| eligible.announcement().is_announced()) {

@@ -33,6 +33,7 @@ pub fn steps<'a>(
     std::iter::once(change.add_uplinks())
         .chain(restricted.into_iter().flat_map(move |vip| change.of_restricted_ports(vip)))
         .chain(FAMILIES.into_iter().flat_map(move |parts| change.of_open_ports(parts, &guarded)))
+        .chain(FAMILIES.into_iter().flat_map(move |parts| change.of_unconfirmed(parts)))
         .chain([change.remove_uplinks()])
 }
 
@@ -44,7 +45,12 @@ pub fn renewals(name: &TableName, rules: &FilterRules, lifetime: Duration) -> Ve
         let of_family = |vip: &Vip| (vip.family() == parts.family).then(|| vip.ip());
         let guarded = Vec::from_iter(rules.open_ports.keys().filter_map(of_family));
         let restricted = Vec::from_iter(rules.restricted_ports.keys().filter_map(of_family));
-        for (set, addresses) in [(&parts.guarded, guarded), (&parts.restricted, restricted)] {
+        let unconfirmed = Vec::from_iter(rules.unconfirmed.iter().filter_map(of_family));
+        for (set, addresses) in [
+            (&parts.guarded, guarded),
+            (&parts.restricted, restricted),
+            (&parts.unconfirmed, unconfirmed),
+        ] {
             for chunk in addresses.chunks(MAX_ELEMENTS_PER_STEP) {
                 steps.push(empty_batch(name).renew_addresses(set.name, chunk, lifetime));
             }
@@ -113,6 +119,21 @@ impl<'a> Change<'a> {
         let remove_ports = in_chunks(ports_only_in(before, after, vips))
             .map(move |ports| self.batch().delete_elements(&parts.allowed, &ports));
         add_ports.chain(guard).chain(release).chain(remove_ports)
+    }
+
+    fn of_unconfirmed(self, parts: &'static FamilyParts) -> impl Iterator<Item = Batch> + use<'a> {
+        let only_in = |rules: &'a FilterRules, other: &'a FilterRules| {
+            let vips = rules.unconfirmed.difference(&other.unconfirmed);
+            let of_family = vips.filter(|vip| vip.family() == parts.family);
+            in_chunks(of_family.map(|vip| Element::from_address(vip.ip())))
+        };
+        let add = only_in(self.after, self.before).map(move |new| {
+            self.batch().add_elements(&parts.unconfirmed, &new, Some(self.lifetime))
+        });
+        let remove = only_in(self.before, self.after).map(move |former| {
+            self.batch().delete_elements_if_present(&parts.unconfirmed, &former)
+        });
+        add.chain(remove)
     }
 
     /// Chains never change: this adds new ones, points the ports to them, and deletes the former ones.

@@ -97,6 +97,28 @@ fn addresses_of_watched_nodes(state: &State) -> BTreeSet<IpAddr> {
     addresses
 }
 
+/// Returns the routed addresses that are in no status yet, and that nodes put on an interface. A node that lacks their subnet
+/// does so at once. Behind a router with proxy ARP, its reply to the ping of a probe would make the address count as in use.
+pub(crate) fn unconfirmed_vips(services: &Services<'_>, config: &Config) -> BTreeSet<Vip> {
+    let mut unconfirmed = BTreeSet::new();
+    // Without a status nobody probes.
+    if !config.update_status {
+        return unconfirmed;
+    }
+    for eligible in &services.admitted {
+        let announcement = eligible.announcement();
+        if announcement.is_routed_without_probe() && announcement.attaches_vips(config) {
+            unconfirmed.extend(eligible.vips());
+        }
+    }
+    for eligible in &services.admitted {
+        for vip in eligible.vips().filter(|vip| eligible.service.has_in_status(*vip)) {
+            unconfirmed.remove(&vip);
+        }
+    }
+    unconfirmed
+}
+
 /// Returns the ports of the Services that have source ranges, at the addresses that kube-vip announces.
 pub(crate) fn restricted_ports(services: &Services<'_>) -> RestrictedPortsByVip {
     let mut announced = BTreeSet::new();

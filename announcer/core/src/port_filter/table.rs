@@ -7,6 +7,7 @@
 //!     set restricted4 { type ipv4_addr; flags timeout; }                           # addresses of Services with source ranges
 //!     map clients4    { type ipv4_addr . inet_proto . inet_service : verdict; }    # goto clients_…
 //!     set reset4      { type ipv4_addr . inet_proto . inet_service; }              # TCP ports that admit no client
+//!     set unconfirmed4 { type ipv4_addr; flags timeout; }                          # routed addresses that a node may still probe
 //!     set uplinks     { type ifname; }
 //!     chain prerouting { type filter hook prerouting priority -140;
 //!       tcp flags & (syn | ack) != syn accept
@@ -14,6 +15,7 @@
 //!       ct state related accept
 //!       iif "lo" accept
 //!       ip daddr @restricted4 iifname @uplinks ip daddr . meta l4proto . th dport vmap @clients4
+//!       icmp type echo-request <of a probe> ip daddr @unconfirmed4 drop
 //!       ip daddr @guarded4 goto ports4
 //!     }
 //!     chain ports4 {
@@ -34,10 +36,11 @@
 //!
 //! The chain `prerouting` runs after conntrack has put fragments together, and before kube-proxy or a hostPort translates the destination.
 //! Of TCP it judges only the first segment: conntrack does not know the connections that a former owner serves, and a stray segment has
-//! to get its reset. Only `guarded…` and `restricted…` expire, and the other sets have no effect without them.
+//! to get its reset. Only `guarded…`, `restricted…` and `unconfirmed…` expire, and the other sets have no effect without them.
 
 use crate::port_filter::DHCP_CLIENT_PORT;
 use crate::wire::dsr;
+use crate::wire::echo::{self, ECHO_TAG};
 use crate::wire::nftables::rule::{
     Field, IIF, IIFNAME, META_L4PROTO, Rule, TCP_FLAGS, TH_DPORT, daddr, icmp,
 };
@@ -79,6 +82,7 @@ pub struct FamilyParts {
     pub(super) restricted: Set<'static>,
     pub(super) clients: Set<'static>,
     pub(super) reset: Set<'static>,
+    pub(super) unconfirmed: Set<'static>,
     /// Counts the packets to closed ports, by address.
     pub dropped_closed: Set<'static>,
     /// Counts the packets from outside the source ranges, by address.
@@ -95,6 +99,7 @@ const IPV4: FamilyParts = FamilyParts {
     restricted: Set::expiring("restricted4", 4, KeyType::Ipv4),
     clients: Set::permanent("clients4", 5, KeyType::Ipv4Port),
     reset: Set::permanent("reset4", 6, KeyType::Ipv4Port),
+    unconfirmed: Set::expiring("unconfirmed4", 16, KeyType::Ipv4),
     dropped_closed: counter_set("dropped_closed4", 7, KeyType::Ipv4),
     dropped_outside: counter_set("dropped_outside4", 8, KeyType::Ipv4),
     ports_chain: "ports4",
@@ -109,6 +114,7 @@ const IPV6: FamilyParts = FamilyParts {
     restricted: Set::expiring("restricted6", 11, KeyType::Ipv6),
     clients: Set::permanent("clients6", 12, KeyType::Ipv6Port),
     reset: Set::permanent("reset6", 13, KeyType::Ipv6Port),
+    unconfirmed: Set::expiring("unconfirmed6", 17, KeyType::Ipv6),
     dropped_closed: counter_set("dropped_closed6", 14, KeyType::Ipv6),
     dropped_outside: counter_set("dropped_outside6", 15, KeyType::Ipv6),
     ports_chain: "ports6",
@@ -162,6 +168,10 @@ impl FamilyParts {
         ];
         let by_address = [
             self.is_restricted(Rule::new()).concat_verdict_map(&self.port_key(), &self.clients),
+            echo::is_request(self.rule(), self.family)
+                .eq(echo::TAG_FIELD, ECHO_TAG)
+                .in_set(daddr(self.family), &self.unconfirmed)
+                .drop(),
             self.rule().in_set(daddr(self.family), &self.guarded).goto(self.ports_chain),
         ];
         let mut batch = batch
@@ -169,7 +179,8 @@ impl FamilyParts {
             .add_set(&self.allowed, None)
             .add_set(&self.restricted, None)
             .add_verdict_map(&self.clients)
-            .add_set(&self.reset, None);
+            .add_set(&self.reset, None)
+            .add_set(&self.unconfirmed, None);
         if has_counters {
             batch = batch
                 .add_set(&self.dropped_closed, Some(COUNTER_LIFETIME))

@@ -34,6 +34,7 @@ fn rules(count: u16) -> FilterRules {
         open_ports: (0..count).map(|number| (vip(number), tcp([1, 2]))).collect(),
         restricted_ports: (0..count).map(|number| (vip(number), restricted(2, 1))).collect(),
         uplinks: ["eth0".parse().unwrap()].into(),
+        ..FilterRules::default()
     }
 }
 
