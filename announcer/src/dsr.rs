@@ -312,6 +312,7 @@ impl Driver {
             }
             has_changed |= !Arc::ptr_eq(&reports, interface.steering.reports());
         }
+        self.settings.arp_budget.mark_sent(now, self.settings.clock.now());
         has_changed
     }
 

@@ -18,6 +18,7 @@ use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::time::{sleep_until, timeout};
 use types::address::Family;
+use types::state_machine::Time;
 
 /// Maximum wait for a router advertisement. After that any host that has answered is used: not every BGP speaker
 /// sends them.
@@ -75,18 +76,20 @@ async fn solicit(
     let ndp_messages: [(&[u8], _); 2] =
         [(&ROUTER_ADVERTISEMENT, ALL_NODES), (&ROUTER_SOLICITATION, ALL_ROUTERS)];
     for (message, to) in ndp_messages {
-        let permit = await_permit(&budget, clock).await;
+        let (permit, permitted_at) = await_permit(&budget, clock).await;
         socket.send_to(message, SocketAddrV6::new(to, 0, 0, permit.index())).await?;
+        budget.mark_sent(permitted_at, clock.now());
     }
     socket.send_to(&ECHO_REQUEST, SocketAddrV6::new(ALL_NODES, 0, 0, index)).await?;
     Ok(())
 }
 
 /// The timeout of the connection attempt ends the wait.
-async fn await_permit(budget: &ArpBudget, clock: Clock) -> Permit {
+async fn await_permit(budget: &ArpBudget, clock: Clock) -> (Permit, Time) {
     loop {
-        match budget.take(clock.now(), Family::V6, Purpose::Check) {
-            Ok(permit) => return permit,
+        let now = clock.now();
+        match budget.take(now, Family::V6, Purpose::Check) {
+            Ok(permit) => return (permit, now),
             Err(retry_at) => sleep_until(clock.instant(retry_at)).await,
         }
     }

@@ -116,11 +116,13 @@ pub async fn observe_segment(
     clock: Clock,
 ) -> SegmentFacts {
     let options = ProbeOptions { interval: PROBE_INTERVAL, repeat_after: None };
-    let mut probes = AddressProbes::new(options, budget);
+    let mut probes = AddressProbes::new(options, budget.clone());
     let probed = vips.iter().copied().take(MAX_PROBED).collect();
     let mut facts = SegmentFacts { probed, ..SegmentFacts::default() };
     probes.set_wanted(clock.now(), facts.probed.iter().map(|vip| (*vip, interface.index)));
-    match observe(interface, HelloCodec { port, key }, &mut probes, clock, &mut facts).await {
+    match observe(interface, HelloCodec { port, key }, &mut probes, &budget, clock, &mut facts)
+        .await
+    {
         Ok(()) => facts.probed = probes.results().into_keys().collect(),
         Err(error) => facts.error = Some(error.to_string()),
     }
@@ -131,6 +133,7 @@ async fn observe(
     interface: &Interface,
     codec: HelloCodec,
     probes: &mut AddressProbes,
+    budget: &ArpBudget,
     clock: Clock,
     facts: &mut SegmentFacts,
 ) -> anyhow::Result<()> {
@@ -148,6 +151,7 @@ async fn observe(
             listen_until = listen_until.max(now + PROBE_INTERVAL);
             interface.mac.is_some_and(|mac| socket.ask(vip, mac, question).is_ok())
         });
+        budget.mark_sent(now, clock.now());
         let wake_at = probes.next_timeout().unwrap_or(listen_until).min(deadline);
         if wake_at <= now {
             return Ok(());
