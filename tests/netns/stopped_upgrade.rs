@@ -94,6 +94,19 @@ async fn serve(segment: &BareSegment, wanted: NewService) -> Result<Served> {
     Ok(Served { service, before })
 }
 
+/// Creates the pods that the endpoints stand for. Without them, the Service with egress gets a Warning after some seconds.
+async fn create_pods(segment: &BareSegment) -> Result<()> {
+    for (node, number) in segment.nodes().iter().zip(11..) {
+        let network = format!("10.244.{number}.0/24");
+        segment
+            .change_node(node, &json!({"spec": {"podCIDR": network, "podCIDRs": [network]}}))
+            .await?;
+        let ip = IpAddr::from([10, 244, number, 2]);
+        segment.create_pod_object(NAMESPACE, &format!("on-{node}"), node, &[ip]).await?;
+    }
+    Ok(())
+}
+
 fn lease_of(service: &Service) -> Option<DhcpLeaseRecord> {
     DhcpLeaseRecord::parse(service.annotations().get(DHCP_LEASE)?)
 }
@@ -225,6 +238,7 @@ async fn addresses_and_identities_of_a_stopped_release_stay() -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(2).await?;
     let server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping").await?;
     segment.api.set_pools(&pools(&release)).await?;
+    create_pods(&segment).await?;
     let program = folder.join("kube-vip-cloud-provider");
     let provider = Running::start(cloud_provider_command_of(&program, segment.api.provider()))?;
     segment.program = Some(folder.join("kube-vip"));

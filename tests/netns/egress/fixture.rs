@@ -2,9 +2,8 @@
 
 use crate::dhcp::fixture::{annotated, shell};
 use anyhow::{Context, Result};
-use k8s_openapi::api::core::v1::Pod as PodObject;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kube::api::{Api, Patch, PatchParams, PostParams};
+use kube::api::{Api, Patch, PatchParams};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -14,7 +13,6 @@ use tests::e2e_hosts::{NODES, ipv4, ipv6, number_of};
 use tests::egress::{self, Flow, Pod, SERVER, SERVER_IPS, Server};
 use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::objects::NAMESPACE;
-use tests::process::run;
 
 pub(super) const VIPS: [IpAddr; 2] = [ipv4(100), ipv6(100)];
 pub(super) const EVENT: &str = "EgressUnavailable";
@@ -93,15 +91,7 @@ impl Scene {
         let v6 = Ipv6Addr::new(0xfd44, 0, 0, subnet.into(), 0, 0, 0, host.into());
         let ips = [Ipv4Addr::new(10, 244, subnet, host).into(), v6.into()];
         self.segment.add_pod(&name, node, ips).await?;
-        // It is there already but for the first pod of a namespace.
-        run(self.segment.api.kubectl(&["-n", namespace, "create", "serviceaccount", "default"]))
-            .await?;
-        let pods: Api<PodObject> = Api::namespaced(self.segment.api.client.clone(), namespace);
-        let pod = json!({"metadata": {"name": name}, "spec": {"nodeName": node, "containers": [{"name": "c", "image": "c"}]}});
-        pods.create(&PostParams::default(), &serde_json::from_value(pod)?).await?;
-        let status =
-            json!({"status": {"podIP": ips[0], "podIPs": ips.map(|ip| json!({"ip": ip}))}});
-        pods.patch_status(&name, &PatchParams::default(), &Patch::Merge(status)).await?;
+        self.segment.create_pod_object(namespace, &name, node, &ips).await?;
         self.addresses.insert(name.clone(), ips);
         Ok(Pod { namespace: self.segment.path(&name), name, node: node.to_owned() })
     }

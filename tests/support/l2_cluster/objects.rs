@@ -2,8 +2,9 @@
 
 use super::BareSegment;
 use crate::cluster::service::{NewService, TestService, echo_ports};
+use crate::process::run;
 use anyhow::Result;
-use k8s_openapi::api::core::v1::Node;
+use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{Api, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
@@ -96,6 +97,28 @@ impl BareSegment {
     pub async fn create_endpoints(&self, name: &str, nodes: &[String]) -> Result<()> {
         let slice = serde_json::from_value(endpoint_slice(name, nodes))?;
         self.endpoint_slices().create(&PostParams::default(), &slice).await?;
+        Ok(())
+    }
+
+    /// Creates the object of a pod on `node` that has `ips`.
+    ///
+    /// # Errors
+    /// The API server refuses.
+    pub async fn create_pod_object(
+        &self,
+        namespace: &str,
+        name: &str,
+        node: &str,
+        ips: &[IpAddr],
+    ) -> Result<()> {
+        // It is there already but for the first pod of a namespace.
+        run(self.api.kubectl(&["-n", namespace, "create", "serviceaccount", "default"])).await?;
+        let pods: Api<Pod> = Api::namespaced(self.api.client.clone(), namespace);
+        let pod = json!({"metadata": {"name": name}, "spec": {"nodeName": node, "containers": [{"name": "c", "image": "c"}]}});
+        pods.create(&PostParams::default(), &serde_json::from_value(pod)?).await?;
+        let pod_ips = Vec::from_iter(ips.iter().map(|ip| json!({"ip": ip})));
+        let status = json!({"status": {"podIP": ips.first(), "podIPs": pod_ips}});
+        pods.patch_status(name, &PatchParams::default(), &Patch::Merge(status)).await?;
         Ok(())
     }
 
