@@ -454,9 +454,7 @@ impl Plan {
             add_warning(Arc::make_mut(&mut self.warnings), service, warning);
         }
         if config.update_status && !contribution.annotations.is_empty() {
-            let update = self.status_updates.entry(service.key.clone());
-            update
-                .or_insert_with(|| StatusUpdate::unchanged(service))
+            update_of(&mut self.status_updates, service)
                 .annotations
                 .extend(contribution.annotations);
         }
@@ -484,6 +482,19 @@ impl StatusUpdate {
     fn unchanged(service: &Service) -> Self {
         Self { version: service.version.clone(), ..Self::default() }
     }
+
+    /// Returns the conditions to write to `service`; at first they are those that it has.
+    fn conditions_mut(&mut self, service: &Service) -> &mut StatusConditions {
+        self.conditions.get_or_insert_with(|| service.conditions.clone().unwrap_or_default())
+    }
+}
+
+/// Returns the update of `service` in `updates`, which is added if it is missing.
+fn update_of<'a>(
+    updates: &'a mut BTreeMap<ServiceKey, StatusUpdate>,
+    service: &Service,
+) -> &'a mut StatusUpdate {
+    updates.entry(service.key.clone()).or_insert_with(|| StatusUpdate::unchanged(service))
 }
 
 /// Node that announces a Service ([`types::annotations::VIP_HOST`]).

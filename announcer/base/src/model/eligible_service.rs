@@ -71,10 +71,32 @@ impl EligibleService<'_> {
         self.vips().filter(|vip| !self.placement.announced_for_others.contains(vip))
     }
 
+    /// Returns the VIP group of the Service if this node owns it.
+    pub fn owned_group<'s>(&self, state: &'s State) -> Option<&'s OwnedGroup> {
+        let (interface, id) = self.group.as_ref()?;
+        state.ownership.owned_group(interface, *id)
+    }
+
+    /// Returns whether this node owns the Service, and has done all that clients need to reach it.
+    pub fn is_fully_announced(&self, state: &State) -> bool {
+        let (Some((interface, _)), Some(owned)) = (&self.group, self.owned_group(state)) else {
+            return false;
+        };
+        // An interface without IPv6 never gets that address; a warning says so.
+        let is_done = |vip: Vip| {
+            owned.vips.contains(&vip)
+                && (state.ownership.is_announced(interface, vip)
+                    || vip.ip().is_ipv6() && !state.network.has_ipv6(interface))
+        };
+        (!self.announcement().layer2 || self.vips().all(is_done))
+            && !self.contribution.is_unreachable
+            && self.unconfirmed_vips.is_empty()
+    }
+
     /// Returns the VIP group of the Service if this node owns it and announces all VIPs of the Service.
     pub fn fully_announced_group<'s>(&self, state: &'s State) -> Option<&'s OwnedGroup> {
-        let (interface, id) = self.group.as_ref()?;
-        let owned_group = state.ownership.owned_group(interface, *id)?;
+        let (interface, _) = self.group.as_ref()?;
+        let owned_group = self.owned_group(state)?;
         let is_announced =
             |vip| owned_group.vips.contains(&vip) && state.ownership.is_announced(interface, vip);
         let is_complete = !self.announcement().layer2 || self.vips().all(is_announced);

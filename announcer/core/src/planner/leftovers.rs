@@ -6,11 +6,11 @@ use crate::model::eligible_service::AnnotationChanges;
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::NotAnnouncedReason;
 use crate::model::state::State;
-use crate::planner::StatusUpdate;
 use crate::planner::ownerless::{groups_without_candidate, has_stopped};
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::service_status::{changed_conditions, empties_status};
 use crate::planner::state::PlannerState;
+use crate::planner::{StatusUpdate, update_of};
 use std::collections::BTreeMap;
 use types::annotations::VIP_HOST;
 use types::kubernetes::{NodeName, Service, ServiceKey};
@@ -38,8 +38,7 @@ pub(super) fn add_removals(
             outdated.insert(VIP_HOST, None);
         }
         if !outdated.is_empty() {
-            let update = updates.entry(service.key.clone());
-            update.or_insert_with(|| StatusUpdate::unchanged(service)).annotations.extend(outdated);
+            update_of(updates, service).annotations.extend(outdated);
         }
     };
     let state = &all.common;

@@ -6,10 +6,10 @@
 
 use crate::model::eligible_service::EligibleService;
 use crate::model::interface_resolver::InterfaceResolver;
-use crate::planner::StatusUpdate;
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::state::PlannerState;
 use crate::planner::subnet_warnings::vips_outside_subnets;
+use crate::planner::{StatusUpdate, update_of};
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::{Ingress, Service, ServiceKey};
@@ -25,10 +25,8 @@ pub(super) fn add_conditions(
     all: &PlannerState,
 ) {
     let pools = all.common.cluster.pools.latest();
-    let admitted = classified.announced.iter().chain(&classified.without_endpoints);
-    let admitted = admitted.map(|eligible| (eligible.service, Some(eligible)));
-    let others = classified.not_announced.iter().map(|(service, _)| (*service, None));
-    for (service, eligible) in admitted.chain(others) {
+    for (service, admission) in classified.all() {
+        let eligible = admission.ok();
         let update = updates.get(&service.key);
         // Another installation may serve a Service that this one does not.
         let is_responsible = update.is_some() || (owns_default_group && eligible.is_some());
@@ -39,13 +37,10 @@ pub(super) fn add_conditions(
         let wanted = eligible
             .and_then(|eligible| new_condition(eligible, ingress, resolver, all))
             .or_else(|| remaining_condition(service, ingress, pools));
-        if wanted.as_ref() == service.outside_pools() {
-            continue;
+        if wanted.as_ref() != service.outside_pools() {
+            update_of(updates, service).conditions_mut(service).outside_pools =
+                wanted.map(Box::new);
         }
-        let update =
-            updates.entry(service.key.clone()).or_insert_with(|| StatusUpdate::unchanged(service));
-        let known = || service.conditions.clone().unwrap_or_default();
-        update.conditions.get_or_insert_with(known).outside_pools = wanted.map(Box::new);
     }
 }
 

@@ -24,13 +24,7 @@ pub(super) fn reasons_by_group<'a>(
 ) -> BTreeMap<&'a GroupKey, String> {
     let mut reasons = BTreeMap::new();
     for eligible in announced {
-        if !eligible.has_owner() || required_nodes(eligible).is_none() {
-            continue;
-        }
-        // This node is the owner, so there is one.
-        if let Some((interface, id)) = &eligible.group
-            && state.ownership.owned_group(interface, *id).is_some()
-        {
+        if !needs_other_owner(eligible, state) || required_nodes(eligible).is_none() {
             continue;
         }
         if let Some(reason) = reason(eligible, owns_default_group, resolver, state, config) {
@@ -128,12 +122,7 @@ pub(super) fn groups_without_candidate<'a>(
     config: &Config,
 ) -> BTreeSet<&'a GroupKey> {
     let mut groups = BTreeSet::new();
-    for eligible in announced.iter().filter(|eligible| eligible.has_owner()) {
-        if let Some((interface, id)) = &eligible.group
-            && state.ownership.owned_group(interface, *id).is_some()
-        {
-            continue;
-        }
+    for eligible in announced.iter().filter(|eligible| needs_other_owner(eligible, state)) {
         let is_absent = |node: &NodeName| {
             if eligible.service.options.vip_host.as_ref() == Some(&node.0) {
                 return *node != config.node && has_stopped(node, state);
@@ -145,6 +134,11 @@ pub(super) fn groups_without_candidate<'a>(
         }
     }
     groups
+}
+
+/// A Service that this node owns has an owner, whatever else is known.
+fn needs_other_owner(eligible: &EligibleService<'_>, state: &State) -> bool {
+    eligible.has_owner() && eligible.owned_group(state).is_none()
 }
 
 /// Returns whether the process on another node is known to have stopped. One that was never heard may

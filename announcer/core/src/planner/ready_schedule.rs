@@ -1,9 +1,9 @@
 //! Decides when a verdict of this node is written to the condition `kube-vip.io/Ready`.
 
 use crate::model::state::State;
-use crate::planner::StatusUpdate;
 use crate::planner::ready_verdicts::{Urgency, Verdict};
 use crate::planner::warning_schedule::WARNING_DELAY;
+use crate::planner::{StatusUpdate, update_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
@@ -94,10 +94,8 @@ impl ReadySchedule {
                 continue;
             }
             let Some(service) = state.cluster.service(key) else { continue };
-            let update =
-                updates.entry(key.clone()).or_insert_with(|| StatusUpdate::unchanged(service));
-            let known = || service.conditions.clone().unwrap_or_default();
-            update.conditions.get_or_insert_with(known).set_ready(change.verdict.ready.clone());
+            let conditions = update_of(updates, service).conditions_mut(service);
+            conditions.set_ready(change.verdict.ready.clone());
         }
     }
 

@@ -7,7 +7,6 @@ use crate::model::problems::{NotAnnouncedReason, ServiceWarning, Warnings};
 use crate::model::state::State;
 use crate::planner::ownerless::has_stopped;
 use crate::planner::service_eligibility::ClassifiedServices;
-use crate::planner::service_status::is_fully_announced;
 use crate::planner::service_warnings::{
     conflict_warning, ignored_request_warnings, missing_right_warning, not_announced_warning,
 };
@@ -130,7 +129,7 @@ impl Evidence<'_> {
                 ..Verdict::not_announced(warning)
             });
         }
-        if eligible.has_owner() && !is_fully_announced(eligible, state) {
+        if eligible.has_owner() && !eligible.is_fully_announced(state) {
             return None;
         }
         let mut known: Vec<ServiceWarning> = Vec::new();

@@ -39,6 +39,22 @@ pub(super) struct ClassifiedServices<'a> {
     pub(super) partly_occupied: BTreeMap<&'a ServiceKey, ServiceWarning>,
 }
 
+impl<'a> ClassifiedServices<'a> {
+    /// Returns the Services that have their addresses, with or without endpoints.
+    pub(super) fn admitted(&self) -> impl Iterator<Item = &EligibleService<'a>> {
+        self.announced.iter().chain(&self.without_endpoints)
+    }
+
+    /// Returns all Services, each with its addresses or with the reason why it has none.
+    pub(super) fn all(
+        &self,
+    ) -> impl Iterator<Item = (&'a Service, Result<&EligibleService<'a>, &NotAnnouncedReason>)>
+    {
+        let refused = self.not_announced.iter().map(|(service, reason)| (*service, Err(reason)));
+        self.admitted().map(|eligible| (eligible.service, Ok(eligible))).chain(refused)
+    }
+}
+
 /// Sorts `services`, which are in the order of their keys. Others must not have an address or name in common with them.
 pub(super) fn classify_services<'a>(
     services: impl Iterator<Item = &'a Service>,

@@ -104,15 +104,8 @@ impl ServicePlan {
             service_eligibility::classify_services(services, &resolver, all, config);
         let announced = &mut classified.announced;
         self.groups.update(&connected.services, announced, &resolver, state, config);
-        let is_owned = |eligible: &&EligibleService<'_>| {
-            eligible.group.as_ref().is_some_and(|(interface, id)| {
-                state.ownership.owned_group(interface, *id).is_some()
-            })
-        };
-        let unowned = announced
-            .iter()
-            .filter(|eligible| !is_owned(eligible))
-            .map(|eligible| &eligible.service.key);
+        let unowned = announced.iter().filter(|eligible| eligible.owned_group(state).is_none());
+        let unowned = unowned.map(|eligible| &eligible.service.key);
         self.no_longer_owned
             .extend(unowned.filter(|key| state.cluster.written_host_epoch(key).is_some()).cloned());
         let mut traffic_rules = traffic_rules(&classified, state, config);

@@ -159,8 +159,7 @@ fn superseded_updates<'a>(classified: &ClassifiedServices<'a>) -> Vec<(&'a Servi
     if ours.peek().is_none() {
         return Vec::new();
     }
-    let admitted = classified.announced.iter().chain(&classified.without_endpoints);
-    let firsts = admitted.flat_map(|eligible| {
+    let firsts = classified.admitted().flat_map(|eligible| {
         eligible
             .vips()
             .filter(|vip| !eligible.placement.shared.contains(vip))
@@ -216,30 +215,14 @@ fn vip_host_update_if_owner(
     Some(is_needed.then(|| VipHost { node: config.node.clone(), epoch }))
 }
 
-/// Returns whether this node owns the Service, and has done all that clients need to reach it.
-pub(super) fn is_fully_announced(eligible: &EligibleService<'_>, state: &State) -> bool {
-    let Some((interface, id)) = &eligible.group else { return false };
-    let Some(owned) = state.ownership.owned_group(interface, *id) else { return false };
-    // An interface without IPv6 never gets that address; a warning says so.
-    let is_done = |vip: Vip| {
-        owned.vips.contains(&vip)
-            && (state.ownership.is_announced(interface, vip)
-                || vip.ip().is_ipv6() && !state.network.has_ipv6(interface))
-    };
-    (!eligible.announcement().layer2 || eligible.vips().all(is_done))
-        && !eligible.contribution.is_unreachable
-        && eligible.unconfirmed_vips.is_empty()
-}
-
 /// Returns the update by the owner: as soon as all addresses are announced, or one turns out to be unusable.
 fn owner_update(
     eligible: &EligibleService<'_>,
     vip_host: Option<VipHost>,
     state: &State,
 ) -> Option<StatusUpdate> {
-    let (interface, id) = eligible.group.as_ref()?;
-    let owned = &state.ownership.owned_group(interface, *id)?.vips;
-    if is_fully_announced(eligible, state) {
+    let owned = &eligible.owned_group(state)?.vips;
+    if eligible.is_fully_announced(state) {
         return Some(StatusUpdate { vip_host, ..full_status(eligible) });
     }
     let has_conflict = |vip| {

@@ -17,9 +17,9 @@ pub(super) fn traffic_rules(
     state: &State,
     config: &Config,
 ) -> TrafficRules {
-    let ClassifiedServices { announced, without_endpoints, not_announced, .. } = classified;
+    let ClassifiedServices { announced, not_announced, .. } = classified;
     let services = Services {
-        admitted: announced.iter().chain(without_endpoints).collect(),
+        admitted: classified.admitted().collect(),
         others: not_announced.iter().map(|(service, _)| *service).collect(),
     };
     let mut traffic_rules = TrafficRules {

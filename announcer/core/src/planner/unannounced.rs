@@ -98,8 +98,7 @@ impl<'a> ProbeRule<'a> {
         config: &'a Config,
     ) -> Self {
         let PlannerState { common: state, features, .. } = all;
-        let admitted = classified.announced.iter().chain(&classified.without_endpoints);
-        let reported = admitted.flat_map(|eligible| {
+        let reported = classified.admitted().flat_map(|eligible| {
             eligible.vips().filter(|vip| eligible.service.has_in_status(*vip))
         });
         Self {

@@ -14,8 +14,8 @@ use crate::model::problems::NodeError;
 use crate::model::reserved_addresses::{NodeAddress, NodeAddressKind, NodeAddresses};
 use crate::model::state::State;
 use crate::model::state::cluster::Cluster;
-use crate::planner::StatusUpdate;
 use crate::planner::service_eligibility::ClassifiedServices;
+use crate::planner::{StatusUpdate, update_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::address::Vip;
@@ -74,15 +74,12 @@ pub(super) fn add_conditions(
     config: &Config,
 ) {
     let vips = vips_of_this_node(state, config);
-    let admitted = classified.announced.iter().chain(&classified.without_endpoints);
-    let admitted = admitted.map(|eligible| (eligible.service, vips.as_slice()));
-    let others = classified.not_announced.iter().map(|(service, _)| (*service, [].as_slice()));
-    for (service, vips) in admitted.chain(others) {
+    for (service, admission) in classified.all() {
         let mut entries = service.used_by_nodes().to_vec();
         entries.retain(|(node, vip)| {
             *node != config.node.0 || !state.network.has_own_address(vip.ip())
         });
-        for vip in vips.iter().filter(|vip| service.has_in_status(**vip)) {
+        for vip in vips.iter().filter(|vip| admission.is_ok() && service.has_in_status(**vip)) {
             let entry = (config.node.0.clone(), *vip);
             if entries.contains(&entry) {
                 continue;
@@ -95,13 +92,9 @@ pub(super) fn add_conditions(
                 entries.push(entry);
             }
         }
-        if entries == service.used_by_nodes() {
-            continue;
+        if entries != service.used_by_nodes() {
+            update_of(updates, service).conditions_mut(service).used_by_nodes = entries;
         }
-        let update =
-            updates.entry(service.key.clone()).or_insert_with(|| StatusUpdate::unchanged(service));
-        let known = || service.conditions.clone().unwrap_or_default();
-        update.conditions.get_or_insert_with(known).used_by_nodes = entries;
     }
 }
 
