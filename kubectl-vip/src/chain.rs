@@ -166,6 +166,7 @@ impl LinkName {
             | ServiceCause::NoCandidate
             | ServiceCause::PoolUnknown
             | ServiceCause::ModeUnsupported
+            | ServiceCause::NotReady
             | ServiceCause::Starting => (Self::Candidates, Reason::NotAnnounced),
             ServiceCause::NoAddress
             | ServiceCause::Dhcp
@@ -472,7 +473,8 @@ impl<'a> Diagnosis<'a> {
         let service = &subject.facts.service;
         let key = service.key.to_string();
         let reports = self.statuses.iter().filter_map(|(_, status)| status.services.get(&key));
-        if reports.clone().any(|report| report.announced) {
+        // What is not a refusal is in the condition, which has its own link.
+        if reports.clone().any(|report| !report.is_refused()) {
             return None;
         }
         let works_elsewhere = match subject.facts.service.ready() {

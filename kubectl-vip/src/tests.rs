@@ -252,6 +252,26 @@ fn owner_that_cannot_configure_the_address_shows_a_conflict() {
 }
 
 #[test]
+fn condition_that_nodes_repeat_keeps_its_link_and_reason() {
+    let why = "another host answers for 192.0.2.200: use another address";
+    for reason in ["AddressConflict", "NotAnnounced"] {
+        let mut cluster = allocated();
+        cluster.services[0]["status"] = json!({"conditions": condition("False", reason, why)});
+        let explained_with = |cluster: &mut Cluster, entry| {
+            let status = json!({"groups": [], "services": [entry]});
+            cluster.answers = vec![("n1", status, Value::Null)];
+            explained(&cluster.facts())
+        };
+        let silent = json!({"service": "default/web", "announced": true});
+        let repeated =
+            json!({"service": "default/web", "announced": false, "cause": "notReady", "why": why});
+        let expected = explained_with(&mut cluster, silent);
+        assert!(expected.contains(reason), "{expected}");
+        assert_eq!(explained_with(&mut cluster, repeated), expected);
+    }
+}
+
+#[test]
 fn second_writer_of_the_status_is_named() {
     let mut cluster = Cluster::healthy();
     cluster.services[0]["status"]["loadBalancer"]["ingress"] = json!([{"ip": "192.0.2.1"}]);

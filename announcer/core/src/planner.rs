@@ -15,14 +15,16 @@ pub mod features;
 mod followed_classes;
 pub mod groups;
 pub mod interface_inputs;
+mod judgement;
 mod leftovers;
 pub mod node_labels;
 mod outside_pools;
 mod ownerless;
+mod problems;
 pub mod proxy_wait;
 pub mod readiness;
 mod ready_schedule;
-mod ready_verdicts;
+mod refusals;
 mod replaced;
 pub mod restart_routes;
 mod route_delay;
@@ -62,13 +64,13 @@ use crate::model::affected::Affected;
 use crate::model::announcement::Announcement;
 use crate::model::bgp_peer::PeerConfig;
 use crate::model::config::{Config, RouterIdSource};
-use crate::model::eligible_service::{AnnotationChanges, Contribution};
+use crate::model::eligible_service::AnnotationChanges;
 use crate::model::heard_members::OwnersByGroup;
 use crate::model::hello::{Epoch, GroupId, GroupName};
 use crate::model::interface::{InterfaceName, InterfaceVip};
 use crate::model::needs::{FailedCheck, assess};
 use crate::model::peer_vip::PeerVipState;
-use crate::model::problems::{NodeError, Warnings, add_warning};
+use crate::model::problems::{NodeError, Warnings};
 use crate::model::reserved_addresses::ReservedAddressEvent;
 use crate::model::state::cluster::ClusterEvent;
 use crate::model::state::health::Need;
@@ -173,7 +175,7 @@ impl Planner {
     /// Returns which Services are announced and why the others are not, for `kube-vip status`.
     #[must_use]
     pub fn service_report(&self) -> ServiceReport {
-        service_report::service_report(&self.state, &self.config)
+        self.service_plan.report(&self.state, &self.config)
     }
 
     /// Returns the DNS names of Services to resolve, as [`Plan::dns_names`].
@@ -443,20 +445,16 @@ impl Plan {
         std::iter::once(&self.routes).chain(named)
     }
 
-    /// Adds the annotations and local warnings of `contribution`, whether `service` is announced or not.
-    fn add_warnings_and_annotations(
+    /// Adds the annotations that this node writes to Services, whether they are announced or not.
+    fn add_annotations<'a>(
         &mut self,
-        service: &Service,
-        contribution: Contribution,
+        all: impl Iterator<Item = (&'a Service, AnnotationChanges)>,
         config: &Config,
     ) {
-        for warning in contribution.local_warnings {
-            add_warning(Arc::make_mut(&mut self.warnings), service, warning);
-        }
-        if config.update_status && !contribution.annotations.is_empty() {
-            update_of(&mut self.status_updates, service)
-                .annotations
-                .extend(contribution.annotations);
+        for (service, changes) in all {
+            if config.update_status && !changes.is_empty() {
+                update_of(&mut self.status_updates, service).annotations.extend(changes);
+            }
         }
     }
 }

@@ -8,7 +8,7 @@ use types::node_status::features::PortMappingStatus;
 /// Returns the table; `None` if there are no port mappings.
 pub(crate) fn render(services: &[ServiceStatus]) -> Option<String> {
     // The record of a Service without endpoints stays, although its mappings are removed.
-    let rows = services.iter().filter(|service| service.announced).flat_map(|service| {
+    let rows = services.iter().filter(|service| !service.is_refused()).flat_map(|service| {
         service.port_mappings.iter().map(|mapping| row(&service.service, mapping))
     });
     let rows: Vec<_> = rows.collect();

@@ -213,7 +213,7 @@ pub struct KeptConnections {
 pub struct ServiceStatus {
     /// The Service, as `namespace/name`.
     pub service: String,
-    /// Nothing prevents announcing it. Which node does is part of its VIP group.
+    /// This node finds nothing that keeps clients from it, and its condition is not `False`. Which node announces it is part of its VIP group.
     pub announced: bool,
     /// Reason why it is not announced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -224,6 +224,14 @@ pub struct ServiceStatus {
     /// Ports that the router forwards, or does not.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub port_mappings: Vec<PortMappingStatus>,
+}
+
+impl ServiceStatus {
+    /// Returns whether the node does not even try to announce it.
+    #[must_use]
+    pub fn is_refused(&self) -> bool {
+        !self.announced && self.cause != Some(ServiceCause::NotReady)
+    }
 }
 
 /// Address that several nodes announce at the same time, by BGP or in a routing table.

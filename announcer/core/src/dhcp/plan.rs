@@ -187,7 +187,7 @@ pub enum LeaseProblem {
 }
 
 impl LeaseProblem {
-    pub(super) fn warning(&self) -> ServiceWarning {
+    pub(crate) fn warning(&self) -> ServiceWarning {
         let reason =
             if matches!(self, Self::Waiting(_)) { Reason::AwaitsDHCP } else { Reason::DHCPRefused };
         ServiceWarning::OfFeature { reason, message: self.to_string() }

@@ -5,7 +5,7 @@ use crate::dhcp::client_id;
 use crate::dhcp::plan::{ClientSpec, DhcpPlan, LeaseProblem, ParentInterface, WantedLease};
 use crate::dhcp::services::DhcpServices;
 use crate::model::config::Config;
-use crate::model::eligible_service::Contribution;
+use crate::model::eligible_service::{AnnotationChanges, Contribution};
 use crate::model::hello::GroupId;
 use crate::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
 use crate::model::interface_resolver::InterfaceResolver;
@@ -143,21 +143,18 @@ pub(crate) fn contribution(dhcp: &DhcpServices, service: &Service) -> Contributi
     Contribution { request_warnings, ..Contribution::default() }
 }
 
-/// Returns the annotations and warnings that the holder of a lease has for its Services, whether they are announced or not.
-pub(crate) fn holder_contributions<'a>(
+/// Returns the annotations that the holder of a lease has for its Services, whether they are announced or not.
+pub(crate) fn holder_annotations<'a>(
     dhcp: &'a DhcpServices,
     owns_default_group: bool,
     state: &'a State,
-) -> impl Iterator<Item = (&'a Service, Contribution)> {
+) -> impl Iterator<Item = (&'a Service, AnnotationChanges)> {
     let services = dhcp
         .leases()
         .flat_map(|lease| &lease.services)
         .filter_map(|key| state.cluster.service(key));
-    services.map(move |service| {
-        let annotations =
-            dhcp.annotations_to_write(&service.key, owns_default_group).unwrap_or_default();
-        let local_warnings = dhcp.problem(&service.key).iter().map(LeaseProblem::warning).collect();
-        (service, Contribution { annotations, local_warnings, ..Contribution::default() })
+    services.filter_map(move |service| {
+        Some((service, dhcp.annotations_to_write(&service.key, owns_default_group)?))
     })
 }
 

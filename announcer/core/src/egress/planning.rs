@@ -379,18 +379,18 @@ pub(crate) fn contribution(
 }
 
 /// Returns the records that this node has to write although it is not the owner: its connections are in other blocks than they say.
-pub(crate) fn holder_contributions<'a>(
+pub(crate) fn holder_annotations<'a>(
     planned: &'a EgressPlan,
     state: &'a State,
-) -> impl Iterator<Item = (&'a Service, Contribution)> {
-    planned.services.keys().filter_map(move |key| holder_contribution(key, planned, state))
+) -> impl Iterator<Item = (&'a Service, AnnotationChanges)> {
+    planned.services.keys().filter_map(move |key| holder_record(key, planned, state))
 }
 
-fn holder_contribution<'a>(
+fn holder_record<'a>(
     key: &ServiceKey,
     planned: &EgressPlan,
     state: &'a State,
-) -> Option<(&'a Service, Contribution)> {
+) -> Option<(&'a Service, AnnotationChanges)> {
     let mut addresses = planned.addresses_of(key);
     if !addresses.any(|(_, address)| address.own_blocks_changed && !address.answers.is_owner) {
         return None;
@@ -400,8 +400,7 @@ fn holder_contribution<'a>(
     if written(service, EGRESS_PORTS) == Some(&record) {
         return None;
     }
-    let annotations = [(EGRESS_PORTS, Some(record))].into();
-    Some((service, Contribution { annotations, ..Contribution::default() }))
+    Some((service, [(EGRESS_PORTS, Some(record))].into()))
 }
 
 fn next_record(service: &Service, planned: &EgressPlan) -> Option<String> {

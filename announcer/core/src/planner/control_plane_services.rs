@@ -3,10 +3,8 @@
 //! or remove the address.
 
 use crate::model::config::Config;
-use crate::model::eligible_service::EligibleService;
 use crate::model::problems::{NotAnnouncedReason, without_remedy};
 use crate::model::state::State;
-use crate::model::vip_groups::EligibleNodes;
 use types::address::Vip;
 use types::annotations::{DSR, EGRESS};
 use types::host_ports;
@@ -160,23 +158,4 @@ fn dangerous_feature(service: &Service, state: &State, config: &Config) -> Optio
         ));
     }
     None
-}
-
-/// Returns why clients do not reach a Service with policy Local on the control-plane address.
-pub(super) fn missing_pod_on_owner(
-    eligible: &EligibleService<'_>,
-    state: &State,
-) -> Option<String> {
-    if !eligible.announcement().by_control_plane {
-        return None;
-    }
-    let EligibleNodes::Only(nodes) = &eligible.eligible_nodes else { return None };
-    let owner = state.cluster.addresses.control_plane_record.owner.as_ref()?;
-    if nodes.contains_key(owner) {
-        return None;
-    }
-    Some(format!(
-        "the control-plane address is on node {owner}, and externalTrafficPolicy Local needs a \
-         ready pod there: run one on each control plane, or set externalTrafficPolicy to Cluster"
-    ))
 }

@@ -5,7 +5,7 @@ use crate::bgp::peers::DiscoveredPeers;
 use crate::bgp::route_delivery::{KnownSessions, SessionResult};
 use crate::bgp::routes::ServiceRoutes;
 use crate::cloud::planning::CloudState;
-use crate::dhcp::plan::LeaseStatuses;
+use crate::dhcp::plan::{LeaseProblem, LeaseStatuses};
 use crate::dhcp::planning::{Groups, KeptLeases};
 use crate::dhcp::services::DhcpServices;
 use crate::dns::service_names::{self, ServiceNames};
@@ -292,14 +292,9 @@ impl Features {
             .and(self.cloud.contribution(eligible))
     }
 
-    /// Returns why no router has the route of a Service that this node speaks for.
-    pub(super) fn missing_route(
-        &self,
-        eligible: &EligibleService<'_>,
-        state: &State,
-        config: &Config,
-    ) -> Option<ServiceWarning> {
-        self.bgp_sessions.missing_route(eligible, state, config)
+    /// Returns what is wrong with the DHCP lease of `service`. Only its holder knows that.
+    pub(super) fn lease_warning(&self, service: &Service) -> Option<ServiceWarning> {
+        self.dhcp.problem(&service.key).as_ref().map(LeaseProblem::warning)
     }
 
     /// Returns the DNS names of Services to resolve.
@@ -364,11 +359,8 @@ impl Features {
         services.features.routes.add_to_named_peers(&mut plan.named_peers);
         if !state.shutting_down {
             plan.udp_addresses = Arc::clone(&services.features.udp_addresses);
-            for (service, contribution) in
-                egress::planning::holder_contributions(&services.features.egress, state)
-            {
-                plan.add_warnings_and_annotations(service, contribution, config);
-            }
+            let records = egress::planning::holder_annotations(&services.features.egress, state);
+            plan.add_annotations(records, config);
             plan.node_errors.extend(self.cloud.control_plane_errors(state));
         }
     }
@@ -418,11 +410,9 @@ impl Features {
         plan.dhcp =
             Arc::new(dhcp::planning::plan(&self.dhcp, &groups, services.vips(), &resolver, state));
         if state.is_synced() && !state.shutting_down {
-            for (service, contribution) in
-                dhcp::planning::holder_contributions(&self.dhcp, services.owns_default_group, state)
-            {
-                plan.add_warnings_and_annotations(service, contribution, config);
-            }
+            let records =
+                dhcp::planning::holder_annotations(&self.dhcp, services.owns_default_group, state);
+            plan.add_annotations(records, config);
         }
     }
 

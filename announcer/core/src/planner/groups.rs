@@ -13,7 +13,7 @@ use crate::model::peer_vip::PeerVipState;
 use crate::model::problems::NodeError;
 use crate::model::state::State;
 use crate::model::vip_groups::{EligibleNodes, VipGroup, VipGroups};
-use crate::planner::service_eligibility::{ClassifiedServices, eligible_nodes};
+use crate::planner::service_eligibility::eligible_nodes;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -126,27 +126,18 @@ pub(super) fn default_group(
     Some((interface.name.clone(), PlacedGroup::default_group(state, config).id))
 }
 
-pub(super) fn default_group_key(config: &Config) -> GroupKey {
-    (InterfaceChoice::Default, GroupIdentity::Lease(config.services_lease.clone()))
+/// Returns whether this node owns that group.
+pub(super) fn owns_default_group(
+    resolver: &InterfaceResolver<'_>,
+    state: &State,
+    config: &Config,
+) -> bool {
+    let group = default_group(resolver, state, config);
+    group.is_some_and(|(interface, id)| state.ownership.owned_group(&interface, id).is_some())
 }
 
-/// Returns the Services without a group because this node has no usable interface for them, with the problem.
-pub(super) fn interface_errors_by_service<'a>(
-    classified: &ClassifiedServices<'a>,
-    resolver: &InterfaceResolver<'_>,
-) -> BTreeMap<&'a ServiceKey, NodeError> {
-    let mut errors = BTreeMap::new();
-    for eligible in &classified.announced {
-        let (choice, _) = &eligible.placement.group;
-        // Without an owner it has no group that would need the interface.
-        if eligible.has_owner()
-            && resolver.is_expected_here(choice)
-            && let Err(error) = resolver.interface(choice)
-        {
-            errors.insert(&eligible.service.key, error);
-        }
-    }
-    errors
+pub(super) fn default_group_key(config: &Config) -> GroupKey {
+    (InterfaceChoice::Default, GroupIdentity::Lease(config.services_lease.clone()))
 }
 
 /// VIP groups of Services. They are kept between plans, so that a changed Service does not cost a look at all others.

@@ -3,7 +3,7 @@
 
 use crate::model::config::Config;
 use crate::model::eligible_service::{EligibleService, GroupIdentity, GroupKey};
-use crate::model::interface_resolver::{InterfaceResolver, describe_interface};
+use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver, describe_interface};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::candidates::no_candidate_reason;
@@ -13,6 +13,8 @@ use types::kubernetes::{NodeHealth, NodeName};
 
 /// Nodes that a message names.
 const MAX_LISTED_NODES: usize = 3;
+/// Number of the nodes that say so if none has the interface for Services. More would only write the same.
+const MAX_REPORTING_NODES: usize = 10;
 
 /// Returns the reasons of Services whose pods decide the owner of their group. They hold for the others in that group, too.
 pub(super) fn reasons_by_group<'a>(
@@ -147,6 +149,43 @@ pub(super) fn has_stopped(name: &NodeName, state: &State) -> bool {
     let cluster = &state.cluster;
     !cluster.is_heard(name)
         && (cluster.once_heard_nodes().contains_key(name) || cluster.is_unknown_node(name))
+}
+
+/// Returns what this node says if it lacks the interface for Services. No node owns the default group if all do.
+pub(super) fn missing_default_interface(
+    resolver: &InterfaceResolver<'_>,
+    state: &State,
+    config: &Config,
+) -> Option<String> {
+    let error = resolver.interface(&InterfaceChoice::Default).err()?;
+    let mut first_nodes = state.cluster.nodes().take(MAX_REPORTING_NODES);
+    // Without the status, nothing shows whether another node announces a Service.
+    if !config.update_status || !first_nodes.any(|node| node.name == config.node) {
+        return None;
+    }
+    // Without the name of the node, so that all with the same problem agree.
+    Some(format!("no node announces it, and at least one reports: {error}"))
+}
+
+/// Returns whether a Service needs that interface, and no node has announced it or given another reason than `detail`.
+pub(super) fn is_left_unexplained(
+    eligible: &EligibleService<'_>,
+    detail: &str,
+    config: &Config,
+) -> bool {
+    let service = eligible.service;
+    match service.ready() {
+        _ if eligible.placement.group.0 != InterfaceChoice::Default => false,
+        None => {
+            service.ingress.is_empty()
+                && service.options.vip_host.as_ref().is_none_or(|host| *host == config.node.0)
+        }
+        Some(ready) => {
+            ready.is_from_provider()
+                || ready.only_lacks_address()
+                || ready.problem().is_some_and(|problem| problem.message == detail)
+        }
+    }
 }
 
 /// Returns what to say if a Service has no owner and needs an interface that all nodes may lack.

@@ -1,7 +1,7 @@
 //! Decides when a verdict of this node is written to the condition `kube-vip.io/Ready`.
 
 use crate::model::state::State;
-use crate::planner::ready_verdicts::{Urgency, Verdict};
+use crate::planner::judgement::{Urgency, Verdict};
 use crate::planner::warning_schedule::WARNING_DELAY;
 use crate::planner::{StatusUpdate, update_of};
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,28 +44,26 @@ impl ReadySchedule {
         removed
     }
 
-    /// Adds new `verdicts`. Those that were in `before` keep their history.
-    pub(super) fn extend(&mut self, verdicts: Vec<(&Service, Verdict)>, before: &Self) {
-        for (service, verdict) in verdicts {
-            let key = &service.key;
-            let is_written = service.has_ready(verdict.ready.as_ref());
-            let problem = verdict.ready.as_ref().and_then(Ready::problem).map(hash);
-            let was_written = problem.is_some() && before.accepted.get(key) == problem.as_ref();
-            if let Some(problem) = problem.filter(|_| is_written || was_written) {
-                self.accepted.insert(key.clone(), problem);
-            }
-            if is_written {
-                continue;
-            }
-            let is_other_nodes =
-                |other: &Ready| !other.is_from_provider() && Some(other) != verdict.ready.as_ref();
-            let is_disputed = was_written && service.ready().is_some_and(is_other_nodes);
-            // The details of a message may keep changing.
-            let known =
-                before.changes.get(key).filter(|known| reason(&known.verdict) == reason(&verdict));
-            let since = known.and_then(|known| known.since);
-            self.changes.insert(key.clone(), Change { verdict, is_disputed, since });
+    /// Adds a new `verdict`. If it was in `before`, it keeps its history.
+    pub(super) fn add(&mut self, service: &Service, verdict: Verdict, before: &Self) {
+        let key = &service.key;
+        let is_written = service.has_ready(verdict.ready.as_ref());
+        let problem = verdict.ready.as_ref().and_then(Ready::problem).map(hash);
+        let was_written = problem.is_some() && before.accepted.get(key) == problem.as_ref();
+        if let Some(problem) = problem.filter(|_| is_written || was_written) {
+            self.accepted.insert(key.clone(), problem);
         }
+        if is_written {
+            return;
+        }
+        let is_other_nodes =
+            |other: &Ready| !other.is_from_provider() && Some(other) != verdict.ready.as_ref();
+        let is_disputed = was_written && service.ready().is_some_and(is_other_nodes);
+        // The details of a message may keep changing.
+        let known =
+            before.changes.get(key).filter(|known| reason(&known.verdict) == reason(&verdict));
+        let since = known.and_then(|known| known.since);
+        self.changes.insert(key.clone(), Change { verdict, is_disputed, since });
     }
 
     /// Adds the changes that are due at `now` to `updates`.

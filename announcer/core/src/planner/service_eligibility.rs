@@ -34,7 +34,7 @@ pub(super) struct ClassifiedServices<'a> {
     /// All other Services.
     pub(super) not_announced: Vec<(&'a Service, NotAnnouncedReason)>,
     /// Announced Services with a shared address of which no node serves all Services, with the warning.
-    pub(super) without_common_node: Vec<(&'a Service, ServiceWarning)>,
+    pub(super) without_common_node: BTreeMap<&'a ServiceKey, Vec<ServiceWarning>>,
     /// Services that go on without an address that belongs to the routers, with the warning.
     pub(super) partly_occupied: BTreeMap<&'a ServiceKey, ServiceWarning>,
 }

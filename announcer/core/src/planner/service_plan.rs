@@ -5,19 +5,22 @@ use crate::model::affected::Affected;
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
 use crate::model::interface_resolver::InterfaceResolver;
-use crate::model::problems::Warnings;
+use crate::model::problems::{Warnings, add_warning};
 use crate::model::state::ownership::WantedProbes;
 use crate::model::traffic_rules::TrafficRules;
 use crate::planner::features::ServiceParts;
-use crate::planner::groups::{ServiceGroups, default_group};
+use crate::planner::groups::ServiceGroups;
 use crate::planner::node_labels::{self, ServiceLabel};
+use crate::planner::problems::ProblemFinder;
 use crate::planner::ready_schedule::ReadySchedule;
-use crate::planner::ready_verdicts::Evidence;
 use crate::planner::routes::RoutedVips;
+use crate::planner::service_eligibility::{ClassifiedServices, classify_services};
+use crate::planner::service_report::service_report;
 use crate::planner::state::PlannerState;
 use crate::planner::traffic_rules::traffic_rules;
 use crate::planner::withheld::{self, Withheld};
-use crate::planner::{StatusUpdate, service_eligibility, service_status, service_warnings};
+use crate::planner::{StatusUpdate, service_status};
+use crate::status::ServiceReport;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::address::Vip;
@@ -100,8 +103,7 @@ impl ServicePlan {
     ) {
         let state = &all.common;
         let resolver = InterfaceResolver::new(state, config);
-        let mut classified =
-            service_eligibility::classify_services(services, &resolver, all, config);
+        let mut classified = classify_services(services, &resolver, all, config);
         let announced = &mut classified.announced;
         self.groups.update(&connected.services, announced, &resolver, state, config);
         let unowned = announced.iter().filter(|eligible| eligible.owned_group(state).is_none());
@@ -132,28 +134,16 @@ impl ServicePlan {
         let labels = node_labels::service_labels(announced, state, config);
         replace(&mut self.labels, &connected.services, labels);
         replace(&mut self.withheld, &connected.services, withheld::find(&classified, all, config));
-        let (mut status_updates, mut probes, mut warnings) = Default::default();
+        let mut status_updates = BTreeMap::new();
+        let (mut probes, mut warnings) = Default::default();
         for key in &connected.services {
             self.refused.remove(key);
         }
         if !state.shutting_down {
-            for eligible in classified.announced.iter_mut().chain(&mut classified.without_endpoints)
-            {
-                eligible.contribution = all.features.contribution(
-                    eligible,
-                    &self.features,
-                    &self.traffic_rules,
-                    state,
-                    config,
-                );
-            }
-            let owns_default_group =
-                default_group(&resolver, state, config).is_some_and(|(interface, id)| {
-                    state.ownership.owned_group(&interface, id).is_some()
-                });
+            self.add_contributions(&mut classified, all, config);
+            let finder = ProblemFinder::new(&classified, &resolver, all, config);
+            let owns_default_group = finder.owns_default_group;
             self.owns_default_group = owns_default_group;
-            warnings =
-                service_warnings::warnings(&classified, owns_default_group, &resolver, all, config);
             if config.update_status {
                 (status_updates, probes) = service_status::status_updates(
                     &classified,
@@ -162,14 +152,18 @@ impl ServicePlan {
                     all,
                     config,
                 );
-                let evidence = Evidence {
-                    owns_default_group,
-                    warnings: &warnings,
-                    updates: &status_updates,
-                    all,
-                    config,
-                };
-                self.ready.extend(evidence.verdicts(&classified), ready_before);
+            }
+            for (service, admission) in classified.all() {
+                let judgement = finder.judge(service, admission);
+                for warning in judgement.events() {
+                    add_warning(&mut warnings, service, warning.clone());
+                }
+                if config.update_status
+                    && let Some(verdict) =
+                        judgement.condition(status_updates.contains_key(&service.key))
+                {
+                    self.ready.add(service, verdict, ready_before);
+                }
             }
             let refused = classified.not_announced.iter().filter(|(service, reason)| {
                 owns_default_group && service_status::is_refusal(service, reason, config)
@@ -182,6 +176,31 @@ impl ServicePlan {
         if known.ne(&warnings) {
             replace(Arc::make_mut(&mut self.warnings), &connected.services, warnings);
         }
+    }
+
+    pub(super) fn add_contributions(
+        &self,
+        classified: &mut ClassifiedServices<'_>,
+        all: &PlannerState,
+        config: &Config,
+    ) {
+        let (parts, rules) = (&self.features, &self.traffic_rules);
+        for eligible in classified.announced.iter_mut().chain(&mut classified.without_endpoints) {
+            eligible.contribution =
+                all.features.contribution(eligible, parts, rules, &all.common, config);
+        }
+    }
+
+    /// Judges all Services anew, so that the report is never older than the state, and no plan has to keep its texts.
+    pub(super) fn report(&self, all: &PlannerState, config: &Config) -> ServiceReport {
+        let (state, is_synced) = (&all.common, all.common.is_synced());
+        let resolver = InterfaceResolver::new(state, config);
+        let services = state.cluster.services().filter(|_| is_synced);
+        let mut classified = classify_services(services, &resolver, all, config);
+        let announced = &mut classified.announced;
+        ServiceGroups::default().update(&BTreeSet::new(), announced, &resolver, state, config);
+        self.add_contributions(&mut classified, all, config);
+        service_report(classified, &resolver, all, config)
     }
 }
 

@@ -10,7 +10,7 @@ use crate::model::vip_groups::EligibleNodes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::address::Vip;
-use types::kubernetes::{NodeHealth, NodeName, Service};
+use types::kubernetes::{NodeHealth, NodeName, Service, ServiceKey};
 
 /// Services that a message names.
 const MAX_LISTED_SERVICES: usize = 3;
@@ -28,8 +28,8 @@ pub(super) fn set_common_nodes<'a>(
     resolver: &InterfaceResolver<'_>,
     state: &State,
     config: &Config,
-) -> Vec<(&'a Service, ServiceWarning)> {
-    let mut warnings = Vec::new();
+) -> BTreeMap<&'a ServiceKey, Vec<ServiceWarning>> {
+    let mut warnings: BTreeMap<_, Vec<_>> = BTreeMap::new();
     let mut common_nodes = BTreeMap::new();
     for (vip, local) in local_services_by_vip(announced) {
         if local.nodes.keys().any(|node| may_run_announcer(node, resolver, state, config)) {
@@ -37,7 +37,9 @@ pub(super) fn set_common_nodes<'a>(
         } else {
             // Routes that work for some connections are better than none, so each Service keeps its own.
             let warning = no_common_node_warning(vip, &local.services);
-            warnings.extend(local.services.iter().map(|service| (*service, warning.clone())));
+            for service in local.services {
+                warnings.entry(&service.key).or_default().push(warning.clone());
+            }
         }
     }
     if common_nodes.is_empty() {

@@ -5,9 +5,11 @@ mod candidates;
 pub(super) mod control_plane;
 mod control_plane_services;
 mod followed_classes;
+mod histories;
 mod isolation;
 mod memory;
 mod needs;
+mod old;
 mod one_service;
 mod outside_pools;
 mod pool_edits;
@@ -47,6 +49,10 @@ fn state_after(events: Vec<Event>) -> PlannerState {
     let mut state = PlannerState::default();
     events.into_iter().for_each(|event| drop(state.apply(event)));
     state
+}
+
+fn report_of(state: &PlannerState, config: &Config) -> ServiceReport {
+    ServicePlan::default().report(state, config)
 }
 
 /// Returns a slice with one endpoint of `service`.

@@ -130,6 +130,8 @@ pub enum ServiceCause {
     PoolUnknown,
     ModeUnsupported,
     Starting,
+    /// Nothing forbids it, and its condition is `False` or is about to be.
+    NotReady,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,

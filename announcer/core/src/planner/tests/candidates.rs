@@ -1,5 +1,6 @@
 //! Preferred nodes, the report of candidates, and when subnets are exchanged.
 
+use super::report_of;
 use super::{config, endpoint, service, state_after};
 use crate::model::config::{Config, OwnershipMode, RouteType, RoutingTable};
 use crate::model::host_network::NetworkEvent;
@@ -10,7 +11,6 @@ use crate::model::state::cluster::ClusterEvent;
 use crate::model::subnets::{KnownSubnets, NodeSubnets};
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::service_plan::ServicePlan;
-use crate::planner::service_report::service_report;
 use crate::planner::state::tests::generators::start;
 use crate::planner::state::{Event, PlannerState};
 use crate::planner::{next_plan, plan};
@@ -66,7 +66,7 @@ fn group_and_report_have_the_preferred_candidates() {
     let group = groups.find(|group| !group.vips.is_empty()).unwrap();
     assert_eq!(*group.preferred_nodes, BTreeSet::from([NodeName("n2".to_owned())]));
 
-    let report = service_report(&state, &config()).candidates;
+    let report = report_of(&state, &config()).candidates;
     assert_eq!(report[0].pool.as_deref(), Some("edge"));
     assert_eq!(report[0].nodes_text(), "n2, n3 (preferred: n2)");
     assert_eq!(report[0].lacked_by("n1"), Some("the labels for the pool edge (rack=b or rack=c)"));

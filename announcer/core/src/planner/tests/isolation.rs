@@ -138,11 +138,11 @@ impl Node {
 
     /// Returns what the Services of namespace `shop` have that are in its status.
     fn served(&self, plan: &Plan) -> BTreeMap<ServiceKey, Served> {
-        let report = super::super::service_report::service_report(&self.state, &self.config);
+        let report = report_of(&self.state, &self.config);
         let announced: Vec<_> = report
             .services
             .iter()
-            .filter(|entry| entry.announced)
+            .filter(|entry| !entry.is_refused())
             .map(|entry| &entry.service)
             .collect();
         let of_shop = self

@@ -2,6 +2,7 @@
 
 use super::bgp::config_for_all_nodes;
 use super::control_plane::control_plane_config;
+use super::report_of;
 use super::{config, start, state_after};
 use crate::model::config::{Config, OwnershipMode};
 use crate::model::needs::{CloudAccess, assess};
@@ -9,7 +10,6 @@ use crate::model::proxy_readiness::ProxyHealth;
 use crate::model::state::health::{CREDENTIALS_REFUSED, HealthEvent, Need, ServerHealth};
 use crate::planner::plan;
 use crate::planner::readiness::not_ready_reason;
-use crate::planner::service_report::service_report;
 use crate::planner::state::{Event, PlannerState};
 use types::kubernetes::{Access, NodeHealthByRole};
 use types::placement::known_pools::KnownPools;
@@ -45,7 +45,7 @@ fn failed_check_is_in_readiness_and_status_with_its_reason() {
         let expected = format!("failed check of {}: status 500", need.name());
         let reason = not_ready_reason(&state.common, &plan(&state, &config)).unwrap();
         assert!(reason.contains(&expected), "{reason}");
-        assert!(service_report(&state, &config).notes.contains(&expected));
+        assert!(report_of(&state, &config).notes.contains(&expected));
     }
 }
 
@@ -57,7 +57,7 @@ fn failed_check_has_the_remedy_of_what_is_missing() {
         (Need::Api, "check the API servers"),
     ] {
         let state = checked([HealthEvent::AccessChanged(need, Access::Lost)]);
-        let [problem] = service_report(&state, &config()).problems.try_into().unwrap();
+        let [problem] = report_of(&state, &config()).problems.try_into().unwrap();
         assert!(problem.remedy.contains(remedy), "{problem:?}");
     }
 }

@@ -1,6 +1,9 @@
 //! Reasons why Services are not announced.
 
+use super::histories::histories;
+use super::one_service::{Fixture, installed, owned};
 use super::*;
+use crate::model::state::ownership::OwnershipEvent;
 use types::node_status::problem::ServiceCause;
 
 #[test]
@@ -76,18 +79,62 @@ fn unsupported_only_mode_announces_nothing() {
     assert!(report.why.unwrap().starts_with("WireGuard is not supported yet"));
 }
 
+#[test]
+fn conflict_is_reported_until_the_other_host_has_gone() {
+    let mut fixture = Fixture::new(config(), service("web", "192.0.2.1"));
+    let conflict = OwnershipEvent::AddressConflictConfirmed("192.0.2.1".parse().unwrap());
+    fixture.input([endpoint(&fixture.web.clone()), owned(1, &[])]);
+    assert!(fixture.planner.service_report().services[0].announced, "the probes still run");
+    fixture.input([Event::Ownership(conflict)]);
+    let report = fixture.planner.service_report();
+    assert_eq!(report.services[0].cause, Some(ServiceCause::NotReady));
+    assert!(report.not_announced.is_empty(), "doctor cannot know that");
+    fixture.run(1);
+    assert_eq!(report.services[0].why.as_deref(), Some(fixture.message()));
+    fixture.input([owned(1, &["192.0.2.1"]), installed("192.0.2.1")]);
+    fixture.run(1);
+    assert!(fixture.planner.service_report().services[0].announced);
+}
+
+#[test]
+fn failover_and_warning_leave_a_service_announced() {
+    for address in ["192.0.2.1", "198.51.100.1"] {
+        let mut fixture = Fixture::announced(service("web", address));
+        let lost = Event::Ownership(OwnershipEvent::OwnershipChanged(BTreeMap::new()));
+        for event in [lost, owned(2, &[]), owned(2, &[address]), installed(address)] {
+            fixture.input([event]);
+            fixture.run(1);
+            assert!(fixture.planner.service_report().services[0].announced, "{address}");
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(property_cases::slow(256))]
 
     #[test]
-    fn services_without_a_reason_are_those_in_vip_groups(events in events()) {
+    fn services_that_are_not_refused_are_those_in_vip_groups(events in events()) {
         let mut planner = Planner::new(config());
         events.into_iter().for_each(|event| drop(planner.handle_input(Time::START, event)));
         let plan = plan(planner.state(), &config());
         let planned: BTreeSet<_> = groups(&plan).flat_map(|group| &group.services).map(|key| key.to_string()).collect();
         let (announced, others): (Vec<_>, Vec<_>) =
-            planner.service_report().services.into_iter().partition(|entry| entry.announced);
+            planner.service_report().services.into_iter().partition(|entry| !entry.is_refused());
         prop_assert_eq!(announced.into_iter().map(|entry| entry.service).collect::<BTreeSet<_>>(), planned);
         prop_assert!(others.iter().all(|entry| entry.cause.is_some() && entry.why.is_some()));
+    }
+
+    #[test]
+    fn service_that_its_condition_calls_dark_is_never_announced(history in histories()) {
+        history.play(|planner, plan| {
+            let report = planner.service_report();
+            for (service, entry) in planner.state().common.cluster.services().zip(&report.services) {
+                let update = plan.status_updates.get(&service.key);
+                let next = update.and_then(|update| update.conditions.as_ref()?.ready.as_ref());
+                let is_dark = service.ready().into_iter().chain(next).any(|ready| !ready.is_true());
+                assert!(!is_dark || !entry.announced, "{service:?} {update:?}");
+                assert_eq!((entry.cause.is_none(), entry.why.is_none()), (entry.announced, entry.announced));
+            }
+        });
     }
 }

@@ -1,15 +1,16 @@
 //! What this node has to say in the condition `kube-vip.io/Ready` of each Service. It follows the warnings: the owner of a Service
 //! speaks for it, and the owner of the default group for Services without an owner. While a move is under way nobody does.
 
+use super::service_warnings::{
+    conflict_warning, ignored_request_warnings, missing_right_warning, not_announced_warning,
+};
 use crate::model::config::Config;
 use crate::model::eligible_service::{EligibleService, ProbedBy};
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning, Warnings};
 use crate::model::state::State;
+use crate::planner::judgement::{Urgency, Verdict};
 use crate::planner::ownerless::has_stopped;
 use crate::planner::service_eligibility::ClassifiedServices;
-use crate::planner::service_warnings::{
-    conflict_warning, ignored_request_warnings, missing_right_warning, not_announced_warning,
-};
 use crate::planner::state::PlannerState;
 use crate::planner::subnet_warnings::subnet_warnings;
 use crate::planner::unannounced::occupied_routed_vip;
@@ -19,30 +20,12 @@ use types::kubernetes::{NodeName, Service, ServiceKey};
 use types::ready::Ready;
 use types::reason::{Impact, Reason};
 
-/// The condition that a Service should have.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Verdict {
-    /// `None`: it should have none.
-    pub(super) ready: Option<Ready>,
-    pub(super) urgency: Urgency,
-}
-
-/// When a verdict is written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Urgency {
-    Immediate,
-    /// It is certain but usual for a moment: it gets no write of its own unless it lasts.
-    WithNextWrite,
-    /// Another node may know better in a moment.
-    IfItLasts,
-}
-
 impl Verdict {
     const fn immediate(ready: Ready) -> Self {
         Self { ready: Some(ready), urgency: Urgency::Immediate }
     }
 
-    fn not_announced(warning: &ServiceWarning) -> Self {
+    fn old_not_announced(warning: &ServiceWarning) -> Self {
         let urgency = match warning {
             ServiceWarning::NoEndpoints(_) => Urgency::WithNextWrite,
             _ if warning.is_delayed() => Urgency::IfItLasts,
@@ -73,7 +56,7 @@ impl Evidence<'_> {
         let mut add = |service: &'s Service, mut verdict: Option<Verdict>| {
             // This comes before all else, because the cloud provider replaces the address for it.
             if let Some(warning) = classified.partly_occupied.get(&service.key) {
-                verdict = verdict.map(|_| Verdict::not_announced(warning));
+                verdict = verdict.map(|_| Verdict::old_not_announced(warning));
             }
             verdicts.extend(verdict.map(|verdict| (service, verdict)));
         };
@@ -106,10 +89,14 @@ impl Evidence<'_> {
             vips.find(|vip| state.ownership.has_conflict(*vip) && !owned.vips.contains(vip))
         });
         if let Some(vip) = found_by_election.or_else(|| occupied_routed_vip(eligible, state)) {
-            return Some(Verdict::not_announced(&conflict_warning(eligible.service, vip, state)));
+            return Some(Verdict::old_not_announced(&conflict_warning(
+                eligible.service,
+                vip,
+                state,
+            )));
         }
         if let Some(warning) = self.reported_obstacle(eligible.service) {
-            return Some(Verdict::not_announced(warning));
+            return Some(Verdict::old_not_announced(warning));
         }
         let is_responsible =
             if eligible.has_owner() { owned.is_some() } else { self.owns_default_group };
@@ -117,16 +104,18 @@ impl Evidence<'_> {
         if !is_responsible || !eligible.unconfirmed_vips.is_empty() {
             return None;
         }
-        if let Some(warning) = self.all.features.missing_route(eligible, state, self.config) {
+        if let Some(warning) =
+            self.all.features.bgp_sessions.missing_route(eligible, state, self.config)
+        {
             return Some(Verdict {
                 urgency: Urgency::IfItLasts,
-                ..Verdict::not_announced(&warning)
+                ..Verdict::old_not_announced(&warning)
             });
         }
         if let Some(warning) = &eligible.contribution.obstacle {
             return Some(Verdict {
                 urgency: Urgency::IfItLasts,
-                ..Verdict::not_announced(warning)
+                ..Verdict::old_not_announced(warning)
             });
         }
         if eligible.has_owner() && !eligible.is_fully_announced(state) {
@@ -163,11 +152,11 @@ impl Evidence<'_> {
 
     fn without_endpoints(&self, service: &Service) -> Option<Verdict> {
         if let Some(warning) = self.reported_obstacle(service) {
-            return Some(Verdict::not_announced(warning));
+            return Some(Verdict::old_not_announced(warning));
         }
         // The last owner says so when it removes its name.
         if self.owns_default_group || self.updates.contains_key(&service.key) {
-            return Some(Verdict::not_announced(&ServiceWarning::NoEndpoints(
+            return Some(Verdict::old_not_announced(&ServiceWarning::NoEndpoints(
                 service.traffic_policy,
             )));
         }
@@ -198,7 +187,7 @@ impl Evidence<'_> {
         if *reason == Cause::NoAddress && is_from_provider {
             return None;
         }
-        Some(Verdict::not_announced(&warning))
+        Some(Verdict::old_not_announced(&warning))
     }
 
     /// Returns the warning of this node that a Service with addresses is not reached.

@@ -1,0 +1,257 @@
+//! Stage 4: what is wrong with a Service. [`ProblemFinder::judge`] is the only function that says so. Events, the condition and
+//! `/status` follow from its list ([`judgement`]), so a new problem is written here and nowhere else.
+//!
+//! The owner of the default group reports what all nodes know, and the owner of a Service what only it knows.
+
+use crate::model::config::Config;
+use crate::model::eligible_service::{EligibleService, GroupKey, ProbedBy};
+use crate::model::interface_resolver::InterfaceResolver;
+use crate::model::problems::{NotAnnouncedReason, ServiceWarning, without_remedy};
+use crate::planner::candidates::no_candidate_reason;
+use crate::planner::groups::owns_default_group;
+use crate::planner::judgement::Reporter::{DefaultGroupOwner, Nobody, ThisNode};
+use crate::planner::judgement::{Judgement, ServiceProblem, Urgency, Verdict};
+use crate::planner::service_eligibility::ClassifiedServices;
+use crate::planner::state::PlannerState;
+use crate::planner::unannounced::{ProbeRule, occupied_routed_vip};
+use crate::planner::{disputed, ownerless, refusals, service_warnings, subnet_warnings};
+use std::collections::BTreeMap;
+use types::kubernetes::Service;
+use types::node_status::problem::{NodeProblem, ServiceCause};
+use types::ready::{Ready, occupied_cause};
+
+/// Judges the `classified` Services, which have their groups and the contributions of features.
+pub(super) struct ProblemFinder<'a> {
+    pub(super) classified: &'a ClassifiedServices<'a>,
+    pub(super) resolver: &'a InterfaceResolver<'a>,
+    pub(super) all: &'a PlannerState,
+    pub(super) config: &'a Config,
+    pub(super) owns_default_group: bool,
+    pub(super) probe_rule: ProbeRule<'a>,
+    ownerless_groups: BTreeMap<&'a GroupKey, String>,
+    missing_interface: Option<String>,
+}
+
+impl<'a> ProblemFinder<'a> {
+    pub(super) fn new(
+        classified: &'a ClassifiedServices<'a>,
+        resolver: &'a InterfaceResolver<'a>,
+        all: &'a PlannerState,
+        config: &'a Config,
+    ) -> Self {
+        let (state, announced) = (&all.common, &classified.announced);
+        let owns_default_group = owns_default_group(resolver, state, config);
+        let ownerless_groups =
+            ownerless::reasons_by_group(announced, owns_default_group, resolver, state, config);
+        Self {
+            classified,
+            resolver,
+            all,
+            config,
+            owns_default_group,
+            probe_rule: ProbeRule::new(classified, resolver, all, config),
+            ownerless_groups,
+            missing_interface: ownerless::missing_default_interface(resolver, state, config),
+        }
+    }
+
+    /// Returns the problems of `service`, in order. `admission` has its addresses, or why it has none.
+    pub(super) fn judge(
+        &self,
+        service: &'a Service,
+        admission: Result<&EligibleService<'_>, &NotAnnouncedReason>,
+    ) -> Judgement<'a> {
+        let (all, config, owns_default_group) = (self.all, self.config, self.owns_default_group);
+        let mut problems = Vec::new();
+        // This comes before all else, because the cloud provider replaces the address for it.
+        if let Some(warning) = self.classified.partly_occupied.get(&service.key) {
+            let event_by = if admission.is_ok() { DefaultGroupOwner } else { Nobody };
+            problems
+                .push(ServiceProblem { event_by, ..ServiceProblem::dark(warning.clone(), Nobody) });
+        }
+        let (without_problems, leaves_condition) = match admission {
+            Ok(eligible) => {
+                self.add_conflicts(eligible, &mut problems);
+                self.add_obstacles(eligible, &mut problems);
+                self.add_refusals(eligible, &mut problems);
+                self.add_warnings(eligible, &mut problems);
+                // Only the prober knows whether the condition is right about a conflict.
+                (self.true_condition(eligible), eligible.probed_by == ProbedBy::OtherSubnet)
+            }
+            Err(reason) => {
+                let problem = refusals::problem(service, reason, all, config);
+                let typo = service_warnings::misspelt_annotation(service)
+                    .filter(|_| problem.warning.is_some());
+                problems.push(problem);
+                problems.extend(typo.map(|it| ServiceProblem::warning(it, DefaultGroupOwner)));
+                let removal = Verdict { ready: None, urgency: Urgency::IfItLasts };
+                let is_left = refusals::leaves_condition(service, reason, &all.common, config);
+                (Some(removal), is_left || !owns_default_group)
+            }
+        };
+        // The holder of a DHCP lease need not be the node that writes the condition.
+        if let Some(warning) = all.features.lease_warning(service) {
+            problems.push(ServiceProblem {
+                event_by: ThisNode,
+                ..ServiceProblem::warning(warning, Nobody)
+            });
+        }
+        let leaves_condition = leaves_condition || all.common.cluster.is_followed(service);
+        Judgement { service, problems, without_problems, leaves_condition, owns_default_group }
+    }
+
+    /// Adds new addresses that another host has. They come first, because the cloud provider replaces them.
+    fn add_conflicts(&self, eligible: &EligibleService<'_>, problems: &mut Vec<ServiceProblem>) {
+        let (service, state) = (eligible.service, &self.all.common);
+        let conflict =
+            |vip| ServiceProblem::dark(service_warnings::conflict(service, vip, state), ThisNode);
+        if let Some(owned) = eligible.owned_group(state)
+            && let Some(vip) = eligible
+                .vips()
+                .find(|vip| state.ownership.has_conflict(*vip) && !owned.vips.contains(vip))
+        {
+            // The election reports the Event, with the MAC address of that host.
+            problems.push(ServiceProblem { event_by: Nobody, ..conflict(vip) });
+        }
+        let is_prober = !eligible.has_endpoints() && eligible.probed_by == ProbedBy::ThisNode;
+        if let Some(vip) = occupied_routed_vip(eligible, state) {
+            problems.push(conflict(vip));
+        } else if (self.owns_default_group || is_prober)
+            && let Some(vip) = self.probe_rule.address_in_use(eligible)
+        {
+            problems.push(ServiceProblem::dark(
+                service_warnings::in_use(service, vip, state),
+                ThisNode,
+            ));
+        }
+    }
+
+    /// Adds what else keeps clients from a Service that has its addresses.
+    fn add_obstacles(&self, eligible: &EligibleService<'_>, problems: &mut Vec<ServiceProblem>) {
+        let (service, state, config) = (eligible.service, &self.all.common, self.config);
+        let dark = |why| ServiceProblem::dark(ServiceWarning::NotAnnounced(why), ThisNode);
+        if let Some(why) = &self.missing_interface
+            && ownerless::is_left_unexplained(eligible, why, config)
+        {
+            problems.push(dark(why.clone()));
+        }
+        if !eligible.has_endpoints() {
+            let problem =
+                refusals::problem(service, &NotAnnouncedReason::NoEndpoints, self.all, config);
+            // The last owner says so when it removes its name.
+            problems.push(ServiceProblem { urgency: Urgency::WithNextWrite, ..problem });
+            return;
+        }
+        let unreachable = match eligible.owned_group(state) {
+            Some(_) => service_warnings::unreachable_on_owner(eligible, state, config),
+            None => self.why_ownerless(eligible),
+        };
+        problems.extend(unreachable.map(dark));
+        if !self.speaks_for(eligible) {
+            return;
+        }
+        problems.extend(service_warnings::missing_pod_on_owner(eligible, state).map(dark));
+        let route = self.all.features.bgp_sessions.missing_route(eligible, state, config);
+        for warning in route.into_iter().chain(eligible.contribution.obstacle.clone()) {
+            // Until the probes have ended, the condition may be right about a conflict.
+            let waits = !eligible.unconfirmed_vips.is_empty() && !warning.is_delayed();
+            let condition_by = if waits { Nobody } else { ThisNode };
+            problems.push(ServiceProblem {
+                condition_by,
+                ..ServiceProblem::dark(warning, ThisNode).if_it_lasts()
+            });
+        }
+    }
+
+    /// Adds what is certain without hearing any node.
+    fn add_refusals(&self, eligible: &EligibleService<'_>, problems: &mut Vec<ServiceProblem>) {
+        let mut add = |cause, problem| problems.push(ServiceProblem::refusal(cause, problem));
+        if let Some(pool) = &eligible.announcement().pool
+            && !eligible.announcement().is_announced()
+        {
+            let why = format!("its pool {} has \"announce: none\"", pool.name);
+            add(ServiceCause::Ignored, without_remedy(why));
+        }
+        // Only one node probes, so the others go by the condition.
+        if let Some(vip) = eligible.service.ready().and_then(Ready::occupied_address)
+            && eligible.unconfirmed_vips.contains(&vip)
+        {
+            let remedy = "use another address, or remove it from that host";
+            add(
+                ServiceCause::AddressTaken,
+                NodeProblem::not_announced(occupied_cause(vip), remedy),
+            );
+        }
+        if let Some(why) = no_candidate_reason(eligible, |_| false, &self.all.common, self.config) {
+            add(ServiceCause::NoCandidate, without_remedy(why));
+        }
+        let (choice, _) = &eligible.placement.group;
+        // Without an owner it has no group that would need the interface.
+        if eligible.has_owner()
+            && let Err(error) = self.resolver.interface(choice)
+            && self.resolver.is_expected_here(choice)
+        {
+            add(ServiceCause::Interface, without_remedy(error.to_string()));
+        }
+    }
+
+    /// Adds the problems with which the condition stays `True`.
+    fn add_warnings(&self, eligible: &EligibleService<'_>, problems: &mut Vec<ServiceProblem>) {
+        let (service, all, config) = (eligible.service, self.all, self.config);
+        let state = &all.common;
+        let here = |warning| ServiceProblem::warning(warning, ThisNode);
+        let everywhere = |warning| ServiceProblem::warning(warning, DefaultGroupOwner);
+        let is_owner = eligible.owned_group(state).is_some();
+        // Its Event comes from the queue of patches, and also names the other program.
+        let undone = service_warnings::undone(service, state);
+        problems.extend(undone.map(|it| ServiceProblem { event_by: Nobody, ..here(it) }));
+        problems.extend(disputed::warning(eligible, state).map(here));
+        if self.speaks_for(eligible) {
+            problems.extend(service_warnings::missing_right(service, state).map(here));
+        }
+        if is_owner {
+            problems.extend(subnet_warnings::subnet_warnings(eligible, all).into_iter().map(here));
+        }
+        problems.extend(service_warnings::ignored_requests(eligible).into_iter().map(everywhere));
+        let shared = self.classified.without_common_node.get(&service.key);
+        problems.extend(shared.into_iter().flatten().cloned().map(everywhere));
+        if eligible.has_endpoints() {
+            let local = [
+                is_owner.then(|| subnet_warnings::missing_subnet_warning(eligible, all, config)),
+                self.owns_default_group
+                    .then(|| service_warnings::unknown_node(eligible, state, config)),
+            ];
+            let local = local.into_iter().flatten().flatten();
+            let local = local.chain(eligible.contribution.local_warnings.iter().cloned());
+            problems.extend(local.map(|warning| here(warning).if_it_lasts()));
+        }
+    }
+
+    /// Returns why a Service that this node does not own seems to have no owner.
+    pub(super) fn why_ownerless(&self, eligible: &EligibleService<'_>) -> Option<String> {
+        let state = &self.all.common;
+        ownerless::reason(eligible, self.owns_default_group, self.resolver, state, self.config)
+            .or_else(|| self.ownerless_groups.get(&eligible.placement.group).cloned())
+    }
+
+    /// Returns whether this node is the owner of the Service, or stands in because it needs none.
+    fn speaks_for(&self, eligible: &EligibleService<'_>) -> bool {
+        if eligible.has_owner() {
+            return eligible.owned_group(&self.all.common).is_some();
+        }
+        self.owns_default_group && eligible.has_endpoints()
+    }
+
+    /// Returns the condition of a Service without problems, once its probes and its move have ended.
+    fn true_condition(&self, eligible: &EligibleService<'_>) -> Option<Verdict> {
+        let is_done = eligible.unconfirmed_vips.is_empty()
+            && (!eligible.has_owner() || eligible.is_fully_announced(&self.all.common));
+        if !is_done || !self.speaks_for(eligible) {
+            return None;
+        }
+        let announcement = eligible.announcement();
+        let is_ours = announcement.is_announced() || announcement.by_control_plane;
+        let ready = if is_ours { Ready::Announced } else { Ready::Allocated };
+        Some(Verdict { ready: Some(ready), urgency: Urgency::Immediate })
+    }
+}
