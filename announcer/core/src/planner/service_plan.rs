@@ -178,7 +178,7 @@ impl ServicePlan {
         }
     }
 
-    pub(super) fn add_contributions(
+    fn add_contributions(
         &self,
         classified: &mut ClassifiedServices<'_>,
         all: &PlannerState,

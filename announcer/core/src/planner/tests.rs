@@ -9,7 +9,6 @@ mod histories;
 mod isolation;
 mod memory;
 mod needs;
-mod old;
 mod one_service;
 mod outside_pools;
 mod pool_edits;

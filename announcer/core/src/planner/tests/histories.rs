@@ -66,7 +66,7 @@ pub(super) enum Step {
 
 #[derive(Debug, Clone)]
 pub(super) struct History {
-    pub(super) config: Config,
+    config: Config,
     may_read_endpoints: bool,
     steps: Vec<Step>,
 }
