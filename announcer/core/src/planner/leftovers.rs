@@ -1,13 +1,11 @@
 //! Removes what this program has written on a Service once it is not true any more. Kubernetes empties the status of a Service that
 //! gets another type, and leaves its annotations and conditions.
 
-use crate::model::config::Config;
 use crate::model::eligible_service::AnnotationChanges;
-use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::NotAnnouncedReason;
 use crate::model::state::State;
 use crate::planner::ownerless::{groups_without_candidate, has_stopped};
-use crate::planner::service_eligibility::ClassifiedServices;
+use crate::planner::problems::ProblemFinder;
 use crate::planner::service_status::{changed_conditions, empties_status};
 use crate::planner::state::PlannerState;
 use crate::planner::{StatusUpdate, update_of};
@@ -18,12 +16,9 @@ use types::kubernetes::{NodeName, Service, ServiceKey};
 /// Adds the removal of outdated annotations of Services of type LoadBalancer to `updates`.
 pub(super) fn add_removals(
     updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
-    classified: &ClassifiedServices<'_>,
-    owns_default_group: bool,
-    resolver: &InterfaceResolver<'_>,
-    all: &PlannerState,
-    config: &Config,
+    finder: &ProblemFinder<'_>,
 ) {
+    let &ProblemFinder { classified, resolver, all, config, owns_default_group, .. } = finder;
     let mut remove = |service: &Service, has_address: bool, is_announced: bool| {
         let mut outdated = AnnotationChanges::new();
         if owns_default_group {

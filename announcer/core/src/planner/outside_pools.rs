@@ -6,7 +6,7 @@
 
 use crate::model::eligible_service::EligibleService;
 use crate::model::interface_resolver::InterfaceResolver;
-use crate::planner::service_eligibility::ClassifiedServices;
+use crate::planner::problems::ProblemFinder;
 use crate::planner::state::PlannerState;
 use crate::planner::subnet_warnings::vips_outside_subnets;
 use crate::planner::{StatusUpdate, update_of};
@@ -19,11 +19,9 @@ use types::status_conditions::{AddressFinding, OutsidePools};
 /// Adds the changes of the condition to `updates`.
 pub(super) fn add_conditions(
     updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
-    classified: &ClassifiedServices<'_>,
-    owns_default_group: bool,
-    resolver: &InterfaceResolver<'_>,
-    all: &PlannerState,
+    finder: &ProblemFinder<'_>,
 ) {
+    let &ProblemFinder { classified, resolver, all, owns_default_group, .. } = finder;
     let pools = all.common.cluster.pools.latest();
     for (service, admission) in classified.all() {
         let eligible = admission.ok();

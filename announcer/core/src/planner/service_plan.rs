@@ -145,13 +145,7 @@ impl ServicePlan {
             let owns_default_group = finder.owns_default_group;
             self.owns_default_group = owns_default_group;
             if config.update_status {
-                (status_updates, probes) = service_status::status_updates(
-                    &classified,
-                    owns_default_group,
-                    &resolver,
-                    all,
-                    config,
-                );
+                (status_updates, probes) = service_status::status_updates(&finder);
             }
             for (service, admission) in classified.all() {
                 let judgement = finder.judge(service, admission);

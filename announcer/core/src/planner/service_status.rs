@@ -3,16 +3,13 @@
 
 use crate::model::config::Config;
 use crate::model::eligible_service::{EligibleService, GroupIdentity, ProbedBy};
-use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::NotAnnouncedReason;
 use crate::model::state::State;
 use crate::model::state::ownership::WantedProbes;
+use crate::planner::problems::ProblemFinder;
 use crate::planner::service_eligibility::ClassifiedServices;
-use crate::planner::state::PlannerState;
 use crate::planner::unannounced::{ProbeRule, occupied_routed_vip, vip_occupied_in_other_subnet};
-use crate::planner::{
-    StatusUpdate, VipHost, disputed, leftovers, outside_pools, ownerless, vips_of_nodes,
-};
+use crate::planner::{StatusUpdate, VipHost, disputed, leftovers, outside_pools, vips_of_nodes};
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::{Ingress, NodeName, Service, ServiceKey};
@@ -20,32 +17,21 @@ use types::status_conditions::{PoolRecord, StatusConditions};
 
 /// Returns the status updates that this node has to write, and the probes that others wait for.
 pub(super) fn status_updates(
-    classified: &ClassifiedServices<'_>,
-    owns_default_group: bool,
-    resolver: &InterfaceResolver<'_>,
-    planner_state: &PlannerState,
-    config: &Config,
+    finder: &ProblemFinder<'_>,
 ) -> (BTreeMap<ServiceKey, StatusUpdate>, WantedProbes) {
-    let state = &planner_state.common;
+    let &ProblemFinder { classified, resolver, all, config, owns_default_group, .. } = finder;
+    let (state, rule) = (&all.common, &finder.probe_rule);
     let (mut updates, mut probes) = (BTreeMap::new(), WantedProbes::new());
     for eligible in &classified.announced {
         probes.extend(disputed::wanted_probes(eligible, resolver, state));
     }
-    let rule = ProbeRule::new(classified, resolver, planner_state, config);
     let after_probes = |eligible: &EligibleService<'_>, probes: &mut WantedProbes| {
-        update_after_probes(eligible, probes, &rule, state)
+        update_after_probes(eligible, probes, rule, state)
     };
     let mut add = |service: &Service, update: Option<StatusUpdate>| {
         let update = update.filter(|update| *update != StatusUpdate::unchanged(service));
         updates.extend(update.map(|update| (service.key.clone(), update)));
     };
-    let by_group = ownerless::reasons_by_group(
-        &classified.announced,
-        owns_default_group,
-        resolver,
-        state,
-        config,
-    );
     for eligible in &classified.announced {
         let is_prober = eligible.probed_by == ProbedBy::ThisNode;
         let update = if !eligible.has_owner() {
@@ -66,11 +52,7 @@ pub(super) fn status_updates(
             let service = eligible.service;
             let was_removed = service.ingress.is_empty() && service.options.vip_host.is_some();
             let stands_in = owns_default_group && !eligible.announcement().cloud && !was_removed;
-            let reason =
-                stands_in.then(|| ownerless::reason(eligible, true, resolver, state, config));
-            let is_ownerless = reason.is_some_and(|reason| {
-                reason.is_some() || by_group.contains_key(&eligible.placement.group)
-            });
+            let is_ownerless = stands_in && finder.why_ownerless(eligible).is_some();
             is_ownerless.then(|| after_probes(eligible, &mut probes)).flatten()
         };
         add(eligible.service, update);
@@ -89,21 +71,8 @@ pub(super) fn status_updates(
             updates.entry(service.key.clone()).or_insert(update);
         }
     }
-    leftovers::add_removals(
-        &mut updates,
-        classified,
-        owns_default_group,
-        resolver,
-        planner_state,
-        config,
-    );
-    outside_pools::add_conditions(
-        &mut updates,
-        classified,
-        owns_default_group,
-        resolver,
-        planner_state,
-    );
+    leftovers::add_removals(&mut updates, finder);
+    outside_pools::add_conditions(&mut updates, finder);
     vips_of_nodes::add_conditions(&mut updates, classified, state, config);
     updates.retain(|key, _| {
         state.cluster.service(key).is_none_or(|it| !state.cluster.is_followed(it))
