@@ -125,7 +125,10 @@ impl NotAnnouncedReason {
                 "ask the administrator to grant list and watch on that ConfigMap",
             ),
             Self::NoEndpoints => no_endpoints_problem(service.traffic_policy),
-            Self::ModeUnsupported(mode) => unusable_mode_problem(*mode),
+            Self::ModeUnsupported(mode) => NodeProblem::not_announced(
+                mode.to_string(),
+                "enable ARP (vip_arp), BGP (bgp_enable) or routes (vip_routingtable)",
+            ),
             Self::AddressMissing(missing) => missing.problem.clone(),
             Self::AddressTaken(problem)
             | Self::HostAddress(problem)
@@ -208,25 +211,15 @@ pub fn add_warning(all: &mut Warnings, service: &Service, warning: ServiceWarnin
 /// Problem of a Service, reported as a Warning Event.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ServiceWarning {
-    /// A problem of a feature.
+    /// A problem with a reason of its own, which is reported at once.
     OfFeature {
         /// `reason` of the Event.
         reason: Reason,
         /// What is wrong, and what to do.
         message: String,
     },
-    /// One of its addresses is invalid, with the reason.
-    AddressInvalid(String),
-    /// Another Service or the cluster already uses its address, with details.
-    AddressTaken(String),
-    /// It exceeds a limit, with details.
-    LimitExceeded(String),
-    /// The name of the interface that it requests is invalid, with details.
-    InterfaceInvalid(String),
-    /// Its namespace may not have what it requests, with details.
-    NotAllowed(String),
-    /// An annotation is ignored, because another Service had its address first; with details.
-    AddressShared(String),
+    /// It may not have what it requests, with the reason and the details.
+    Refused(Reason, String),
     /// It has no address yet, with what it waits for.
     NoAddress(String),
     /// It has no endpoint that counts with this policy.
@@ -235,15 +228,21 @@ pub enum ServiceWarning {
     NotAnnounced(String),
     /// Its shared address is also routed to nodes without its pods, with details.
     NoCommonNode(String),
-    /// The group that it requests is ignored, with the reason. It is announced without.
-    LeaseNameIgnored(String),
-    /// It needs a pod on the announcing node, and the cluster has no Node of the name that this process has.
-    NodeUnknown(NodeName),
-    /// It is not announced: the only enabled announcement mode is not supported.
-    ModeUnsupported(UnusableMode),
 }
 
 impl ServiceWarning {
+    /// Returns the warning that the group which a Service requests is ignored, because of `detail`.
+    pub fn lease_name_ignored(detail: &str) -> Self {
+        let message = format!("ignoring {LEASE_NAME}: {detail}");
+        Self::OfFeature { reason: Reason::LeaseNameIgnored, message }
+    }
+
+    /// Returns the warning about an invalid address, because of `detail`.
+    pub fn address_invalid(detail: &impl fmt::Display) -> Self {
+        let message = format!("{detail}; correct the annotation {LOADBALANCER_IPS}");
+        Self::Refused(Reason::AddressInvalid, message)
+    }
+
     /// Returns whether every Service may have this problem for a moment, so that it is reported only if it lasts.
     #[must_use]
     pub const fn is_delayed(&self) -> bool {
@@ -261,40 +260,14 @@ impl ServiceWarning {
         Box::new(Problem::new(self.reason(), &self.message()))
     }
 
-    /// Returns whether no node announces the Service because of this problem.
-    const fn prevents_announcement(&self) -> bool {
-        !matches!(
-            self,
-            Self::OfFeature { .. }
-                | Self::NoCommonNode(_)
-                | Self::LeaseNameIgnored(_)
-                | Self::AddressShared(_)
-                | Self::NodeUnknown(_)
-        )
-    }
-
     fn message(&self) -> String {
         match self {
             Self::OfFeature { message, .. }
-            | Self::NoCommonNode(message)
-            | Self::AddressTaken(message)
-            | Self::LimitExceeded(message)
-            | Self::InterfaceInvalid(message)
-            | Self::NotAllowed(message)
+            | Self::Refused(_, message)
             | Self::NoAddress(message)
-            | Self::NotAnnounced(message) => message.clone(),
+            | Self::NotAnnounced(message)
+            | Self::NoCommonNode(message) => message.clone(),
             Self::NoEndpoints(policy) => no_endpoints_problem(*policy).to_string(),
-            Self::LeaseNameIgnored(detail) => format!("ignoring {LEASE_NAME}: {detail}"),
-            Self::AddressShared(detail) => format!("ignoring {detail}"),
-            Self::NodeUnknown(name) => format!(
-                "not announced by {name}: the cluster has no Node of that name, and \
-                 externalTrafficPolicy Local needs a pod on the node; set vip_nodename on that \
-                 host to the name of its Node"
-            ),
-            Self::ModeUnsupported(mode) => unusable_mode_problem(*mode).to_string(),
-            Self::AddressInvalid(detail) => {
-                format!("{detail}; correct the annotation {LOADBALANCER_IPS}")
-            }
         }
     }
 
@@ -302,38 +275,22 @@ impl ServiceWarning {
     #[must_use]
     pub const fn reason(&self) -> Reason {
         match self {
-            Self::OfFeature { reason, .. } => *reason,
-            Self::AddressInvalid(_) => Reason::AddressInvalid,
-            Self::AddressTaken(_) => Reason::AddressTaken,
-            Self::LimitExceeded(_) => Reason::LimitExceeded,
-            Self::InterfaceInvalid(_) => Reason::InterfaceInvalid,
-            Self::NotAllowed(_) => Reason::NotAllowed,
-            Self::AddressShared(_) => Reason::AddressShared,
+            Self::OfFeature { reason, .. } | Self::Refused(reason, _) => *reason,
             Self::NoAddress(_) => Reason::NoAddress,
             Self::NoEndpoints(_) => Reason::NoEndpoints,
             Self::NotAnnounced(_) => Reason::NotAnnounced,
             Self::NoCommonNode(_) => Reason::NoCommonNode,
-            Self::LeaseNameIgnored(_) => Reason::LeaseNameIgnored,
-            Self::NodeUnknown(_) => Reason::NodeUnknown,
-            Self::ModeUnsupported(_) => Reason::FeatureUnsupported,
         }
     }
 }
 
 impl fmt::Display for ServiceWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.prevents_announcement() {
+        if !matches!(self, Self::OfFeature { .. } | Self::NoCommonNode(_)) {
             f.write_str("not announced: ")?;
         }
         f.write_str(&self.message())
     }
-}
-
-fn unusable_mode_problem(mode: UnusableMode) -> NodeProblem {
-    NodeProblem::not_announced(
-        mode.to_string(),
-        "enable ARP (vip_arp), BGP (bgp_enable) or routes (vip_routingtable)",
-    )
 }
 
 /// Problem of this node, logged when it begins.

@@ -170,10 +170,9 @@ impl ServiceNames {
             None => without_remedy(unresolved.to_string()),
         };
         let (label, warning) = match unresolved.error {
-            Some(LookupError::InvalidVip(_)) => (
-                ServiceCause::AddressInvalid,
-                ServiceWarning::AddressInvalid(unresolved.to_string()),
-            ),
+            Some(LookupError::InvalidVip(_)) => {
+                (ServiceCause::AddressInvalid, ServiceWarning::address_invalid(&unresolved))
+            }
             Some(_) => (ServiceCause::NameNotResolved, unresolved.warning()),
             None => (
                 ServiceCause::NameNotResolved,

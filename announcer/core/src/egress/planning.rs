@@ -367,7 +367,7 @@ pub(crate) fn contribution(
     if names_lease && service.wants_egress() {
         let reason =
             "not possible with egress, which needs an owner of its own, remove one of the two";
-        warnings.push(ServiceWarning::LeaseNameIgnored(reason.to_owned()));
+        warnings.push(ServiceWarning::lease_name_ignored(reason));
     }
     let problems = own.report.problems.get(&service.key).into_iter().flatten();
     Contribution {

@@ -13,6 +13,7 @@ use types::annotations::LOADBALANCER_IPS;
 use types::kubernetes::{NodeName, Service};
 use types::message_formats::NO_ADDRESS_PREFIX;
 use types::ready::Ready;
+use types::reason::Reason;
 
 /// Returns the problem of `service`, which is not announced for `reason`.
 pub(super) fn problem(
@@ -77,15 +78,18 @@ fn warning(
              {LOADBALANCER_IPS}"
         )),
         Cause::AddressMissing(missing) => missing.warning.clone(),
-        Cause::AddressInvalid(error) => ServiceWarning::AddressInvalid(error.to_string()),
-        Cause::AddressTaken(_) | Cause::HostAddress(_) => {
-            ServiceWarning::AddressTaken(state.cluster.pools.with_command(&detail(), service))
+        Cause::AddressInvalid(error) => ServiceWarning::address_invalid(error),
+        Cause::AddressTaken(_) | Cause::HostAddress(_) => ServiceWarning::Refused(
+            Reason::AddressTaken,
+            state.cluster.pools.with_command(&detail(), service),
+        ),
+        Cause::LimitExceeded(_) => ServiceWarning::Refused(Reason::LimitExceeded, detail()),
+        Cause::InterfaceInvalid(_) => ServiceWarning::Refused(Reason::InterfaceInvalid, detail()),
+        Cause::NotAllowed(_) | Cause::PoolsUnreadable(_) => {
+            ServiceWarning::Refused(Reason::NotAllowed, detail())
         }
-        Cause::LimitExceeded(_) => ServiceWarning::LimitExceeded(detail()),
-        Cause::InterfaceInvalid(_) => ServiceWarning::InterfaceInvalid(detail()),
-        Cause::NotAllowed(_) | Cause::PoolsUnreadable(_) => ServiceWarning::NotAllowed(detail()),
         // Usual for a moment after an edit of a pool, so the warning is a delayed one.
         Cause::PoolUnknown(_) => ServiceWarning::NotAnnounced(detail()),
-        Cause::ModeUnsupported(mode) => ServiceWarning::ModeUnsupported(*mode),
+        Cause::ModeUnsupported(_) => ServiceWarning::Refused(Reason::FeatureUnsupported, detail()),
     })
 }

@@ -29,8 +29,11 @@ pub(super) fn conflict(service: &Service, vip: Vip, state: &State) -> ServiceWar
 pub(super) fn ignored_requests(eligible: &EligibleService<'_>) -> Vec<ServiceWarning> {
     let warnings = [
         misspelt_annotation(eligible.service),
-        requested_lease(eligible.service).err().map(ServiceWarning::LeaseNameIgnored),
-        eligible.placement.ignored.clone().map(ServiceWarning::AddressShared),
+        requested_lease(eligible.service).err().as_deref().map(ServiceWarning::lease_name_ignored),
+        eligible.placement.ignored.as_ref().map(|detail| ServiceWarning::OfFeature {
+            reason: Reason::AddressShared,
+            message: format!("ignoring {detail}"),
+        }),
         ignored_interface_warning(eligible),
         port_filter::planning::limit_warning(eligible.service),
     ];
@@ -119,8 +122,15 @@ pub(super) fn unknown_node(
     config: &Config,
 ) -> Option<ServiceWarning> {
     let needs_node = matches!(eligible.eligible_nodes, EligibleNodes::Only(_));
-    let is_unknown = needs_node && state.cluster.is_unknown_node(&config.node);
-    is_unknown.then(|| ServiceWarning::NodeUnknown(config.node.clone()))
+    if !needs_node || !state.cluster.is_unknown_node(&config.node) {
+        return None;
+    }
+    let message = format!(
+        "not announced by {}: the cluster has no Node of that name, and externalTrafficPolicy Local needs a pod on the \
+         node; set vip_nodename on that host to the name of its Node",
+        config.node
+    );
+    Some(ServiceWarning::OfFeature { reason: Reason::NodeUnknown, message })
 }
 
 pub(super) fn undone(service: &Service, state: &State) -> Option<ServiceWarning> {

@@ -105,7 +105,7 @@ mod tests {
         ServiceWarning::NoEndpoints(types::kubernetes::TrafficPolicy::Cluster);
 
     fn ignored(detail: &str) -> ServiceWarning {
-        ServiceWarning::AddressShared(detail.to_owned())
+        ServiceWarning::lease_name_ignored(detail)
     }
 
     /// Returns what is reported `seconds` after the start, when the Service with this UID has `warnings`.
