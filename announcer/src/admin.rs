@@ -21,7 +21,7 @@ use announcer_core::model::interface_input::{
     InstalledByInterface, InterfaceInput, InterfaceInputs,
 };
 use announcer_core::model::vip_groups::OwnershipByInterface;
-use announcer_core::planner::withheld::WithheldVips;
+use announcer_core::planner::WithheldVips;
 use announcer_core::status::{ServiceReport, StatusContext, node_status};
 use anyhow::Context as _;
 use shared::cli::OutputFormat;

@@ -5,7 +5,7 @@ use crate::context::Context;
 use crate::daemon::Daemon;
 use announcer_core::model::config::RouteType;
 use announcer_core::model::vip_groups::{OwnershipByInterface, ShutdownProgress};
-use announcer_core::planner::restart_routes::RestartRoutes;
+use announcer_core::planner::RestartRoutes;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use crate::net::nftables::pairs::TablePairs;
 use announcer_core::ping_replies::{
     ADDRESS_SET, LIFETIME, PingReplies, RENEW_INTERVAL, TABLE_SUFFIX,
 };
-use announcer_core::planner::restart_routes::RestartRoutes;
+use announcer_core::planner::RestartRoutes;
 use announcer_core::wire::nftables::{Batch, TableKind};
 use shared::signals;
 use std::io;

@@ -11,22 +11,24 @@ pub mod control_plane;
 mod control_plane_services;
 mod departed_nodes;
 mod disputed;
+mod feature_plans;
 pub mod features;
 mod followed_classes;
 pub mod groups;
 pub mod interface_inputs;
 mod judgement;
 mod leftovers;
-pub mod node_labels;
+mod node_labels;
 mod outside_pools;
 mod ownerless;
+mod plan;
 mod problems;
-pub mod proxy_wait;
+mod proxy_wait;
 pub mod readiness;
 mod ready_schedule;
 mod refusals;
 mod replaced;
-pub mod restart_routes;
+mod restart_routes;
 mod route_delay;
 mod route_withdrawal;
 mod router_anycast;
@@ -46,69 +48,42 @@ mod subnet_choice;
 mod subnet_warnings;
 mod traffic_rules;
 pub mod unannounced;
+mod used_by_nodes;
 mod vips_of_nodes;
 pub mod warning_schedule;
-pub mod withheld;
+mod withheld;
 pub mod write_causes;
 
-use crate::bgp::named_peers::NamedPeers;
+pub use plan::{
+    EndpointChecks, LabelChanges, Plan, RestartRoutes, StatusUpdate, VipHost, WithheldVips,
+};
+
 use crate::bgp::peers::keep_running_sessions;
 use crate::bgp::pool_rules::unusable_peer_error;
-use crate::bgp::routes::Routes;
-use crate::dhcp::plan::DhcpPlan;
 use crate::dns::WantedNames;
-use crate::dsr::plan::DsrServices;
-use crate::egress::plan::EgressPlan;
-use crate::lost_nodes::planning::LostNodesPlan;
 use crate::model::affected::Affected;
 use crate::model::announcement::Announcement;
 use crate::model::bgp_peer::PeerConfig;
 use crate::model::config::{Config, RouterIdSource};
-use crate::model::eligible_service::AnnotationChanges;
-use crate::model::heard_members::OwnersByGroup;
-use crate::model::hello::{Epoch, GroupId, GroupName};
-use crate::model::interface::{InterfaceName, InterfaceVip};
-use crate::model::needs::{FailedCheck, assess};
-use crate::model::peer_vip::PeerVipState;
-use crate::model::problems::{NodeError, Warnings};
+use crate::model::needs::assess;
+use crate::model::problems::NodeError;
 use crate::model::reserved_addresses::ReservedAddressEvent;
 use crate::model::state::cluster::ClusterEvent;
-use crate::model::state::health::Need;
-use crate::model::state::ownership::WantedProbes;
 use crate::model::tenants::TenantRules;
-use crate::model::traffic_rules::TrafficRules;
-use crate::model::vip_groups::VipGroups;
 use crate::planner::departed_nodes::Departures;
-use crate::planner::features::KeptVips;
+use crate::planner::feature_plans::KeptVips;
 use crate::planner::groups::PlannedGroups;
-use crate::planner::node_labels::LabelChanges;
-use crate::planner::proxy_wait::EndpointChecks;
 use crate::planner::replaced::ReplacedServices;
-use crate::planner::restart_routes::RestartRoutes;
 use crate::planner::route_delay::FirstRouteDelay;
 use crate::planner::route_withdrawal::{RouteDrain, StaleRouteHold};
 use crate::planner::service_plan::ServicePlan;
 use crate::planner::state::{Event, PlannerState};
 use crate::planner::status_limiter::{RemovalLimiter, RewriteLimiter, StatusLimiter};
 use crate::planner::vips_of_nodes::AwaitedNodes;
-use crate::planner::withheld::WithheldVips;
-use crate::pool_networks::plan::NetworkPlan;
-use crate::port_mapping::plan::PlannedMappings;
-use crate::restart_check::planning::RestartChecks;
-use crate::shutdown_resets::ShutdownResets;
 use crate::status::ServiceReport;
-use crate::udp_flows::planning::UdpAddresses;
-use ipnet::IpNet;
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use types::address::Vip;
-use types::kubernetes::{
-    Ingress, NodeHealth, NodeHealthByRole, NodeName, ResourceVersion, Role, Service, ServiceKey,
-};
 use types::state_machine::{StateMachine, Time};
-use types::status_conditions::StatusConditions;
 
 /// Delay of the plan after an event that only shows what announcers have written. While the statuses of 10,000 Services are
 /// written, a plan for each would take most of a processor.
@@ -325,184 +300,6 @@ impl StateMachine for Planner {
         ];
         timeouts.into_iter().flatten().min()
     }
-}
-
-/// Desired state of this node. Features only read it; its large parts are shared with them.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a fact by itself")]
-pub struct Plan {
-    /// VIP groups that this node is a candidate for, by interface. Kept during shutdown, so that they can be handed
-    /// over.
-    pub vip_groups: BTreeMap<InterfaceName, Arc<VipGroups>>,
-    /// Those of these interfaces that are used only because a Service requests them. Readiness does not depend on them.
-    pub requested_interfaces: BTreeSet<InterfaceName>,
-    /// Gateways of the pools on these interfaces. Their answers show that an interface works.
-    pub pool_gateways: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
-    /// Health of this node, by role.
-    pub health: NodeHealthByRole,
-    /// What this node needs and does not have.
-    pub failed_checks: Vec<FailedCheck>,
-    /// Other nodes that are not healthy. Only set if VIPs are reached by routes, where hellos do not reach every node.
-    pub unhealthy_nodes: BTreeMap<NodeName, NodeHealth>,
-    /// Equally healthy nodes that take the addresses of Services while this one is drained.
-    pub drain_targets: BTreeSet<NodeName>,
-    /// The Node of this host is cordoned.
-    pub is_cordoned: bool,
-    /// Names of the groups that stand for everything this process is a candidate for, by role.
-    pub candidate_for: BTreeMap<Role, GroupName>,
-    /// Outside a cluster, the group of each VIP in the order of the configuration.
-    pub peer_vips: Vec<(GroupId, PeerVipState)>,
-    /// Initial lists are missing, so the sets below may be incomplete.
-    pub incomplete: bool,
-    /// BGP and table routes may be missing although all initial lists are complete: health and ownership are not known
-    /// yet.
-    pub routes_incomplete: bool,
-    /// Routes that are not in this plan are withdrawn, also those of a previous process.
-    pub withdraw_stale_routes: bool,
-    /// This node decides for Services on the control-plane address, and needs its Lease as it is now.
-    pub follows_control_plane_lease: bool,
-    /// This is the only node of the cluster.
-    pub is_only_node: bool,
-    /// Packet filter and conntrack rules of all VIPs. Includes those of other nodes, so that they are known at a
-    /// takeover.
-    pub traffic_rules: Arc<TrafficRules>,
-    /// BGP peers with the parameters of their sessions.
-    pub peers: Vec<PeerConfig>,
-    /// Which of these peers come from the ConfigMap, each with its own routes.
-    pub named_peers: NamedPeers,
-    /// Routes for all other peers, which add their own attributes ([`PeerOptions::attributes`](types::bgp::peer_options::PeerOptions)). Incomplete while initial
-    /// lists are missing. Kept during shutdown: packets are served until the sessions are closed.
-    pub routes: Arc<Routes>,
-    /// Service routes to withdraw because healthier nodes serve the same Services. They are first advertised with
-    /// GRACEFUL_SHUTDOWN, then missing in `routes`.
-    pub draining_routes: BTreeSet<IpNet>,
-    /// VIPs with a route in the kernel table, with the interface of the route. Kept during shutdown, as BGP routes are.
-    pub table_routes: BTreeSet<InterfaceVip>,
-    /// During shutdown, the VIPs of Services that no other node would serve. Their routes outlast this process.
-    pub sole_vips: BTreeSet<Vip>,
-    /// During shutdown, the further routes that stay because only this process restarts.
-    pub restart_routes: RestartRoutes,
-    /// During the shutdown of the node, whose connections are reset.
-    pub shutdown_resets: ShutdownResets,
-    /// What kube-proxy has to confirm before a route is announced.
-    pub endpoint_checks: EndpointChecks,
-    /// VIPs to configure on an interface without announcing them there, because they are reached by routes, or until
-    /// their port mappings are removed.
-    pub routed_vips: Arc<BTreeSet<InterfaceVip>>,
-    /// Those of them that only wait for the removal of their port mappings.
-    pub kept_vips: BTreeSet<InterfaceVip>,
-    /// Routed VIPs without an owner that only other nodes configure on their interfaces.
-    pub attached_elsewhere: Arc<BTreeSet<Vip>>,
-    /// Routed VIPs at which this node answers ping.
-    pub ping_addresses: Arc<BTreeSet<Vip>>,
-    /// DNS names of Services to resolve.
-    pub dns_names: WantedNames,
-    /// Ports that routers are to forward, or to stop forwarding.
-    pub port_mappings: Arc<PlannedMappings>,
-    /// DHCP leases, and which of them this node holds.
-    pub dhcp: Arc<DhcpPlan>,
-    /// Services with direct server return. Kept during shutdown: the kernel goes on until the next process is there.
-    pub dsr: Arc<DsrServices>,
-    /// Services whose pods connect from their addresses.
-    pub egress: Arc<EgressPlan>,
-    /// VLAN interfaces and gateways. Kept during shutdown, and for the next process.
-    pub networks: NetworkPlan,
-    /// Services with endpoints on nodes that may be lost.
-    pub lost_nodes: LostNodesPlan,
-    /// The UDP ports on the addresses in the statuses of Services.
-    pub udp_addresses: Arc<UdpAddresses>,
-    /// What to try while the process of another owner restarts.
-    pub restart_checks: RestartChecks,
-    /// The groups whose check has failed.
-    pub unserved_groups: OwnersByGroup,
-    /// Service statuses that need an update.
-    pub status_updates: BTreeMap<ServiceKey, StatusUpdate>,
-    /// Addresses to probe before they are written there.
-    pub probes: WantedProbes,
-    /// Addresses of which the condition of their Service says that another host has them.
-    pub occupied_vips: Arc<BTreeSet<Vip>>,
-    /// Labels of this Node that need an update.
-    pub label_changes: LabelChanges,
-    /// Problems of Services to report as Events.
-    pub warnings: Arc<Warnings>,
-    /// The first addresses that the pools keep out of all elections and routes.
-    pub withheld_vips: WithheldVips,
-    /// Problems of this node.
-    pub node_errors: BTreeSet<NodeError>,
-}
-
-impl Plan {
-    /// Returns whether the API server of this host reads nothing from etcd for this process: it has lost its etcd, or
-    /// refuses the credentials.
-    #[must_use]
-    pub fn lacks_etcd(&self) -> bool {
-        self.failed_checks.iter().any(|check| matches!(check.need, Need::Etcd | Need::Credentials))
-    }
-
-    /// Returns the routes for the peers of the settings, and for each peer of the ConfigMap.
-    pub fn bgp_routes(&self) -> impl Iterator<Item = &Arc<Routes>> {
-        let named = self.named_peers.sessions.values().map(|session| &session.advertised.routes);
-        std::iter::once(&self.routes).chain(named)
-    }
-
-    /// Adds the annotations that this node writes to Services, whether they are announced or not.
-    fn add_annotations<'a>(
-        &mut self,
-        all: impl Iterator<Item = (&'a Service, AnnotationChanges)>,
-        config: &Config,
-    ) {
-        for (service, changes) in all {
-            if config.update_status && !changes.is_empty() {
-                update_of(&mut self.status_updates, service).annotations.extend(changes);
-            }
-        }
-    }
-}
-
-/// Changes of a Service, written in one request.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct StatusUpdate {
-    /// Resource version that the change is based on.
-    pub version: ResourceVersion,
-    /// New value of `status.loadBalancer.ingress`; `None`: unchanged.
-    pub ingress: Option<Vec<Ingress>>,
-    /// New value of `status.conditions`; `None`: unchanged. Boxed because the maps of a plan and of the queue of patches are
-    /// half empty, and may have an update for every Service.
-    pub conditions: Option<Box<StatusConditions>>,
-    /// New value of the announcing node; `None`: unchanged or not known here.
-    pub vip_host: Option<VipHost>,
-    /// New values of the annotations of features.
-    pub annotations: AnnotationChanges,
-}
-
-impl StatusUpdate {
-    /// Returns an update of `service` that changes nothing.
-    fn unchanged(service: &Service) -> Self {
-        Self { version: service.version.clone(), ..Self::default() }
-    }
-
-    /// Returns the conditions to write to `service`; at first they are those that it has.
-    fn conditions_mut(&mut self, service: &Service) -> &mut StatusConditions {
-        self.conditions.get_or_insert_with(|| service.conditions.clone().unwrap_or_default())
-    }
-}
-
-/// Returns the update of `service` in `updates`, which is added if it is missing.
-fn update_of<'a>(
-    updates: &'a mut BTreeMap<ServiceKey, StatusUpdate>,
-    service: &Service,
-) -> &'a mut StatusUpdate {
-    updates.entry(service.key.clone()).or_insert_with(|| StatusUpdate::unchanged(service))
-}
-
-/// Node that announces a Service ([`types::annotations::VIP_HOST`]).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct VipHost {
-    /// Name of the node.
-    pub node: NodeName,
-    /// Epoch of its ownership. It is written once per epoch: if two segments have an owner each, they would overwrite
-    /// each other forever otherwise.
-    pub epoch: Epoch,
 }
 
 /// Computes the plan from the state alone, without the delays and limits of [`Planner`]. Until all initial lists are

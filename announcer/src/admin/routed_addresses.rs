@@ -5,7 +5,7 @@ use announcer_core::model::config::Config;
 use announcer_core::model::hello::GroupId;
 use announcer_core::model::state::State;
 use announcer_core::planner::Plan;
-use announcer_core::planner::withheld::WithheldVips;
+use announcer_core::planner::WithheldVips;
 use announcer_core::status::ServiceReport;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;

@@ -1,6 +1,6 @@
 //! Labels this Node with the VIPs that it announces: all changes in one request, at most one a second.
 
-use announcer_core::planner::node_labels::LabelChanges;
+use announcer_core::planner::LabelChanges;
 use kube::Client;
 use kube::api::{Api, Patch, PatchParams};
 use serde_json::json;

@@ -9,7 +9,7 @@ use crate::model::interface_input::{
 use crate::model::links::lower_links;
 use crate::model::peer_vip::PeerVipState;
 use crate::model::state::State;
-use crate::planner::Plan;
+use crate::planner::plan::Plan;
 use crate::planner::state::PlannerState;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

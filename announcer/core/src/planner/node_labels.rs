@@ -5,6 +5,7 @@ use crate::model::eligible_service::EligibleService;
 use crate::model::problems::NodeError;
 use crate::model::state::State;
 use crate::planner::groups::PlannedGroups;
+use crate::planner::plan::LabelChanges;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use types::address::Vip;
@@ -13,9 +14,6 @@ use types::kubernetes::ServiceKey;
 
 /// Maximum length of a label value and of the name after the slash.
 const MAX_LABEL_LEN: usize = 63;
-
-/// Labels to change, with their new values; `None` removes the label.
-pub type LabelChanges = BTreeMap<String, Option<String>>;
 
 /// Label for a Service that this node announces.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,10 +6,10 @@
 
 use crate::model::eligible_service::EligibleService;
 use crate::model::interface_resolver::InterfaceResolver;
+use crate::planner::plan::{StatusUpdate, update_of};
 use crate::planner::problems::ProblemFinder;
 use crate::planner::state::PlannerState;
 use crate::planner::subnet_warnings::vips_outside_subnets;
-use crate::planner::{StatusUpdate, update_of};
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::{Ingress, Service, ServiceKey};

@@ -13,14 +13,10 @@ use crate::model::state::State;
 use crate::model::state::cluster::ClusterEvent;
 use crate::model::state::health::HealthEvent;
 use crate::model::vip_groups::EligibleNodes;
+use crate::planner::plan::EndpointChecks;
 use crate::planner::state::{Event, PlannerState};
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
-use types::address::Vip;
-use types::kubernetes::{ServiceKey, TrafficPolicy};
-
-/// Where to ask kube-proxy for each awaited endpoint. An empty list ends the wait.
-pub type EndpointChecks = BTreeMap<(ServiceKey, Vip), Vec<SocketAddr>>;
+use std::collections::BTreeSet;
+use types::kubernetes::TrafficPolicy;
 
 /// Returns the waits that `event` starts; it must not be applied yet. Only a new pod starts one, so no edit withdraws a route.
 pub(super) fn started_by(event: &Event, all: &PlannerState, config: &Config) -> Vec<HealthEvent> {

@@ -3,7 +3,7 @@
 use crate::model::state::State;
 use crate::model::state::health::Need;
 use crate::model::vip_groups::VipGroups;
-use crate::planner::Plan;
+use crate::planner::plan::Plan;
 use types::kubernetes::Role;
 
 /// Limit of addresses listed in the answer.

@@ -2,8 +2,8 @@
 
 use crate::model::state::State;
 use crate::planner::judgement::{Urgency, Verdict};
+use crate::planner::plan::{StatusUpdate, update_of};
 use crate::planner::warning_schedule::WARNING_DELAY;
-use crate::planner::{StatusUpdate, update_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;

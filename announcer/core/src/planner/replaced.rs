@@ -3,7 +3,7 @@
 //! A process that starts in between does not know what they had, and leaves their status and the record of their lease alone.
 
 use crate::model::state::cluster::{Cluster, ClusterEvent};
-use crate::planner::StatusUpdate;
+use crate::planner::plan::StatusUpdate;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::address::{AddressRequest, AddressSource};

@@ -3,40 +3,14 @@
 
 use crate::model::announcement::Announcement;
 use crate::model::config::Config;
-use crate::model::hello::GroupId;
 use crate::model::interface_resolver::InterfaceResolver;
-use crate::model::vip_groups::{OwnershipByInterface, ShutdownProgress};
-use crate::planner::Plan;
+use crate::planner::plan::{Plan, RestartRoutes};
 use crate::planner::service_eligibility::classify_services;
 use crate::planner::state::PlannerState;
-use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::kubernetes::{NodeHealth, Role};
 
-/// The addresses whose routes stay.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RestartRoutes {
-    /// Those without an owner.
-    pub vips: BTreeSet<Vip>,
-    /// Those of elected groups. They stay if the election leaves the group on this node.
-    pub groups: BTreeMap<GroupId, BTreeSet<Vip>>,
-}
-
-impl RestartRoutes {
-    /// Returns all that stay, given the `ownership` after the last handover.
-    #[must_use]
-    pub fn kept_vips(&self, ownership: &OwnershipByInterface) -> BTreeSet<Vip> {
-        let mut vips = self.vips.clone();
-        for owned in
-            ownership.values().filter(|owned| owned.shutdown == ShutdownProgress::LeftToKernel)
-        {
-            vips.extend(owned.groups.keys().filter_map(|id| self.groups.get(id)).flatten());
-        }
-        vips
-    }
-}
-
-/// Returns them for the last `plan` of a process, which advertises these `control_plane` addresses. It looks at all Services.
+/// Returns the routes that stay for the last `plan` of a process, which advertises these `control_plane` addresses. It looks at all Services.
 pub(super) fn find(
     plan: &Plan,
     control_plane: &[Vip],

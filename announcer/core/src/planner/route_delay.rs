@@ -3,7 +3,7 @@
 
 use crate::bgp::routes::Routes;
 use crate::model::interface::InterfaceVip;
-use crate::planner::Plan;
+use crate::planner::plan::Plan;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 //! stay until it is known which of them are still wanted.
 
 use crate::bgp::routes::Routes;
-use crate::planner::Plan;
+use crate::planner::plan::Plan;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

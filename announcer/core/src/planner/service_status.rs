@@ -6,10 +6,11 @@ use crate::model::eligible_service::{EligibleService, GroupIdentity, ProbedBy};
 use crate::model::problems::NotAnnouncedReason;
 use crate::model::state::State;
 use crate::model::state::ownership::WantedProbes;
+use crate::planner::plan::{StatusUpdate, VipHost};
 use crate::planner::problems::ProblemFinder;
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::unannounced::{ProbeRule, occupied_routed_vip, vip_occupied_in_other_subnet};
-use crate::planner::{StatusUpdate, VipHost, disputed, leftovers, outside_pools, vips_of_nodes};
+use crate::planner::{disputed, leftovers, outside_pools, used_by_nodes};
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::{Ingress, NodeName, Service, ServiceKey};
@@ -73,7 +74,7 @@ pub(super) fn status_updates(
     }
     leftovers::add_removals(&mut updates, finder);
     outside_pools::add_conditions(&mut updates, finder);
-    vips_of_nodes::add_conditions(&mut updates, classified, state, config);
+    used_by_nodes::add_conditions(&mut updates, classified, state, config);
     updates.retain(|key, _| {
         state.cluster.service(key).is_none_or(|it| !state.cluster.is_followed(it))
     });

@@ -4,7 +4,7 @@ use crate::model::bgp_peer::PeerName;
 use crate::model::config::Config;
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::state::State;
-use crate::planner::Plan;
+use crate::planner::plan::Plan;
 use crate::planner::service_eligibility::classify_services;
 use crate::planner::shared_routes::may_run_announcer;
 use crate::planner::sole_vips::is_served_by_any;

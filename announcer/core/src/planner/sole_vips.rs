@@ -5,7 +5,7 @@ use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::vip_groups::EligibleNodes;
-use crate::planner::Plan;
+use crate::planner::plan::Plan;
 use crate::planner::service_eligibility::classify_services;
 use crate::planner::shared_routes::may_run_announcer;
 use crate::planner::state::PlannerState;

@@ -1,7 +1,7 @@
 //! Limits the rate of status updates. A move of a thousand Services changes a thousand annotations and no address; those
 //! wait for their turn. Addresses, which clients wait for, are written at once.
 
-use crate::planner::StatusUpdate;
+use crate::planner::plan::StatusUpdate;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::kubernetes::{ResourceVersion, ServiceKey};

@@ -20,7 +20,7 @@ mod shutdown_resets;
 mod udp_flows;
 
 use super::*;
-use crate::model::hello::GroupId;
+use crate::model::hello::{Epoch, GroupId, GroupName};
 use crate::model::host_network::NetworkEvent;
 use crate::model::interface::InterfaceName;
 use crate::model::proxy_readiness::ProxyHealth;
@@ -29,11 +29,12 @@ use crate::model::vip_groups::{EligibleNodes, VipGroup};
 use crate::planner::state::Event;
 use crate::planner::state::tests::generators::{events, start};
 use proptest::prelude::*;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::address::Vip;
 use types::kubernetes::{
-    EndpointSlice, FamilyPolicy, NodeName, ObjectKey, Protocol, Service, ServiceOptions,
-    ServicePort, ServiceType, TrafficPolicy,
+    EndpointSlice, FamilyPolicy, Ingress, NodeName, ObjectKey, Protocol, ResourceVersion, Service,
+    ServiceKey, ServiceOptions, ServicePort, ServiceType, TrafficPolicy,
 };
 use types::placement::settings::ClassRule;
 use types::reason::Reason;

@@ -14,18 +14,14 @@ use crate::model::problems::NodeError;
 use crate::model::reserved_addresses::{NodeAddress, NodeAddressKind, NodeAddresses};
 use crate::model::state::State;
 use crate::model::state::cluster::Cluster;
-use crate::planner::service_eligibility::ClassifiedServices;
-use crate::planner::{StatusUpdate, update_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::address::Vip;
-use types::kubernetes::{NodeName, Service, ServiceKey};
+use types::kubernetes::{NodeName, Service};
 use types::state_machine::Time;
 
 /// Time that a node has to write the condition.
 const WAIT_FOR_NODE: Duration = Duration::from_secs(10);
-/// Most entries in the condition. With the longest names, its message then still fits into 32 kB.
-const MAX_ENTRIES: usize = 100;
 
 /// Returns whether `vip` of `service` is no address of `node`, although its Node says so.
 pub(super) fn is_only_a_vip(
@@ -47,7 +43,7 @@ pub(super) fn is_only_a_vip(
 }
 
 /// Returns the VIPs by which the cluster tries to reach this node.
-fn vips_of_this_node(state: &State, config: &Config) -> Vec<Vip> {
+pub(super) fn vips_of_this_node(state: &State, config: &Config) -> Vec<Vip> {
     let Some(node) = state.cluster.node(&config.node) else { return Vec::new() };
     let mut vips = Vec::new();
     for ip in node.primary_addresses() {
@@ -61,45 +57,6 @@ fn vips_of_this_node(state: &State, config: &Config) -> Vec<Vip> {
 /// Returns a problem for each VIP that this Node has as its address.
 pub(super) fn node_errors(state: &State, config: &Config) -> impl Iterator<Item = NodeError> {
     vips_of_this_node(state, config).into_iter().map(NodeError::VipIsNodeAddress)
-}
-
-/// Adds what this node has to say in the conditions of Services to `updates`.
-///
-/// An entry stays after the Node was mended, because in a large cluster the other nodes learn that
-/// late. It goes with the address, or when the address turns out to be the node's own.
-pub(super) fn add_conditions(
-    updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
-    classified: &ClassifiedServices<'_>,
-    state: &State,
-    config: &Config,
-) {
-    let vips = vips_of_this_node(state, config);
-    for (service, admission) in classified.all() {
-        let mut entries = service.used_by_nodes().to_vec();
-        entries.retain(|(node, vip)| {
-            *node != config.node.0 || !state.network.has_own_address(vip.ip())
-        });
-        for vip in vips.iter().filter(|vip| admission.is_ok() && service.has_in_status(**vip)) {
-            let entry = (config.node.0.clone(), *vip);
-            if entries.contains(&entry) {
-                continue;
-            }
-            // Nobody else removes the entries of Nodes that are gone.
-            if entries.len() >= MAX_ENTRIES {
-                entries.retain(|(node, vip)| is_listed_by(node, *vip, state));
-            }
-            if entries.len() < MAX_ENTRIES {
-                entries.push(entry);
-            }
-        }
-        if entries != service.used_by_nodes() {
-            update_of(updates, service).conditions_mut(service).used_by_nodes = entries;
-        }
-    }
-}
-
-fn is_listed_by(node: &str, vip: Vip, state: &State) -> bool {
-    state.cluster.addresses.nodes_with(vip.ip()).any(|(name, _)| name.0 == node)
 }
 
 /// The Nodes that have begun to list a VIP, and until when they are waited for.

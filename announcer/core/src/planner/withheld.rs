@@ -4,17 +4,15 @@
 use crate::model::config::Config;
 use crate::model::problems::{NodeError, NotAnnouncedReason};
 use crate::planner::ownerless::has_no_candidate;
+use crate::planner::plan::WithheldVips;
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::state::PlannerState;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::ServiceKey;
 
 /// Limit of the Services in a plan; the metric lists no more.
 const MAX_LISTED: usize = 100;
-
-/// Addresses that are in no election, each with its Services.
-pub type WithheldVips = BTreeMap<Vip, BTreeSet<ServiceKey>>;
 
 /// One such Service.
 #[derive(Debug)]

@@ -1,10 +1,10 @@
-//! Asks kube-proxy for the new pods that [`announcer_core::planner::proxy_wait`] waits for.
+//! Asks kube-proxy for the new pods that the planner waits for.
 
 use crate::health::kube_proxy::report;
 use announcer_core::health::kube_proxy::{MAX_POD_WAIT, is_pod_wait_over};
 use announcer_core::model::proxy_readiness::CHECK_BACKOFF;
 use announcer_core::model::state::health::HealthEvent;
-use announcer_core::planner::proxy_wait::EndpointChecks;
+use announcer_core::planner::EndpointChecks;
 use announcer_core::planner::state::Event;
 use futures::{StreamExt, stream};
 use shared::http_admin::{HttpGetError, http_get};
