@@ -1,12 +1,17 @@
 //! Decides whether a Service may have what it requests, whatever other Services request.
 
+pub(super) mod control_plane_services;
+pub(super) mod replaced;
+pub(super) mod router_anycast;
+pub(super) mod vips_of_nodes;
+
 use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::interface::{AddressOwner, InterfaceName};
 use crate::model::problems::NotAnnouncedReason;
 use crate::model::state::State;
+use crate::planner::followed_classes;
 use crate::planner::state::PlannerState;
-use crate::planner::{control_plane_services, followed_classes, vips_of_nodes};
 use ipnet::Ipv4Net;
 use std::collections::BTreeMap;
 use std::net::IpAddr;

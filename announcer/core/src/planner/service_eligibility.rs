@@ -12,12 +12,13 @@ use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
+use crate::planner::admission::router_anycast;
 use crate::planner::admission::{HostAddresses, admitted_vips};
 use crate::planner::candidates::{self, CandidateFinder};
 use crate::planner::sharing::{self, Requester};
 use crate::planner::state::PlannerState;
 use crate::planner::subnet_choice::SubnetChooser;
-use crate::planner::{proxy_wait, router_anycast, shared_routes, unannounced};
+use crate::planner::{proxy_wait, shared_routes, unannounced};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::kubernetes::{

@@ -6,7 +6,7 @@ use crate::model::config::{Config, OwnershipMode};
 use crate::model::eligible_service::{GroupIdentity, GroupKey, Placement};
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::vip_groups::EligibleNodes;
-use crate::planner::control_plane_services::is_control_plane_address;
+use crate::planner::admission::control_plane_services::is_control_plane_address;
 use crate::planner::groups::{default_group_key, requested_lease};
 use crate::planner::state::PlannerState;
 use crate::planner::subnet_choice::{SubnetChooser, SubnetRequest};

@@ -2,9 +2,9 @@
 
 use crate::model::config::Config;
 use crate::model::state::State;
+use crate::planner::admission::vips_of_nodes::vips_of_this_node;
 use crate::planner::plan::{StatusUpdate, update_of};
 use crate::planner::service_eligibility::ClassifiedServices;
-use crate::planner::vips_of_nodes::vips_of_this_node;
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::ServiceKey;

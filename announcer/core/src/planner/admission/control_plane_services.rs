@@ -14,7 +14,7 @@ use types::node_status::problem::NodeProblem;
 const SETTING: &str = "svc_control_plane_namespaces";
 
 /// Returns whether `vip` of `service` is an address of the control plane.
-pub(super) fn is_control_plane_address(vip: Vip, service: &Service, state: &State) -> bool {
+pub(crate) fn is_control_plane_address(vip: Vip, service: &Service, state: &State) -> bool {
     if state.control_plane.iter().flatten().any(|own| *own == vip)
         || state.cluster.addresses.control_plane().contains(&vip.ip())
     {

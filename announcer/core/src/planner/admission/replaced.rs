@@ -19,7 +19,7 @@ const KNOWN_ADDRESS_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The Services that wait, as they are in the API server, with the end of that time.
 #[derive(Debug, Default)]
-pub(super) struct ReplacedServices {
+pub(crate) struct ReplacedServices {
     waiting: BTreeMap<ServiceKey, (Service, Time)>,
     /// Those that were replaced before this process saw them.
     unknown: BTreeSet<ServiceKey>,
@@ -52,7 +52,7 @@ fn has_lost_addresses(known: &Service, service: &Service) -> bool {
 
 impl ReplacedServices {
     /// Gives the Service of `event` the address that it has in `cluster`, if it was replaced.
-    pub(super) fn restore_address(
+    pub(crate) fn restore_address(
         &mut self,
         event: &mut ClusterEvent,
         cluster: &Cluster,
@@ -93,7 +93,7 @@ impl ReplacedServices {
     }
 
     /// Drops the `updates` that take the status or the record from a Service that was replaced before this process saw it.
-    pub(super) fn hold_back_removals(
+    pub(crate) fn hold_back_removals(
         &mut self,
         updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
         refused: &BTreeSet<ServiceKey>,
@@ -114,12 +114,12 @@ impl ReplacedServices {
     }
 
     /// Returns the Services that have waited in vain.
-    pub(super) fn take_expired(&mut self, now: Time) -> Vec<Service> {
+    pub(crate) fn take_expired(&mut self, now: Time) -> Vec<Service> {
         let expired = self.waiting.extract_if(.., |_, (_, deadline)| *deadline <= now);
         expired.map(|(_, (service, _))| service).collect()
     }
 
-    pub(super) fn next_timeout(&self) -> Option<Time> {
+    pub(crate) fn next_timeout(&self) -> Option<Time> {
         let unknown_until = self.unknown_until.filter(|_| !self.unknown.is_empty());
         self.waiting.values().map(|(_, deadline)| *deadline).chain(unknown_until).min()
     }

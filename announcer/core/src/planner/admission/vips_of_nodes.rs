@@ -43,7 +43,7 @@ pub(super) fn is_only_a_vip(
 }
 
 /// Returns the VIPs by which the cluster tries to reach this node.
-pub(super) fn vips_of_this_node(state: &State, config: &Config) -> Vec<Vip> {
+pub(crate) fn vips_of_this_node(state: &State, config: &Config) -> Vec<Vip> {
     let Some(node) = state.cluster.node(&config.node) else { return Vec::new() };
     let mut vips = Vec::new();
     for ip in node.primary_addresses() {
@@ -55,19 +55,19 @@ pub(super) fn vips_of_this_node(state: &State, config: &Config) -> Vec<Vip> {
 }
 
 /// Returns a problem for each VIP that this Node has as its address.
-pub(super) fn node_errors(state: &State, config: &Config) -> impl Iterator<Item = NodeError> {
+pub(crate) fn node_errors(state: &State, config: &Config) -> impl Iterator<Item = NodeError> {
     vips_of_this_node(state, config).into_iter().map(NodeError::VipIsNodeAddress)
 }
 
 /// The Nodes that have begun to list a VIP, and until when they are waited for.
 #[derive(Debug, Default)]
-pub(super) struct AwaitedNodes {
+pub(crate) struct AwaitedNodes {
     until: BTreeMap<NodeAddress, Time>,
 }
 
 impl AwaitedNodes {
     /// Compares the `new` addresses of Nodes with those of `cluster`. Returns whether one more is awaited.
-    pub(super) fn observe(&mut self, new: &NodeAddresses, cluster: &Cluster, now: Time) -> bool {
+    pub(crate) fn observe(&mut self, new: &NodeAddresses, cluster: &Cluster, now: Time) -> bool {
         let Some(known) = cluster.addresses.nodes() else { return false };
         let mut has_more = false;
         for (listed, kind) in new {
@@ -88,17 +88,17 @@ impl AwaitedNodes {
     }
 
     /// Forgets those whose time is over. Returns whether there were any.
-    pub(super) fn expire(&mut self, now: Time) -> bool {
+    pub(crate) fn expire(&mut self, now: Time) -> bool {
         let count = self.until.len();
         self.until.retain(|_, until| now < *until);
         self.until.len() < count
     }
 
-    pub(super) fn all(&self) -> BTreeSet<NodeAddress> {
+    pub(crate) fn all(&self) -> BTreeSet<NodeAddress> {
         self.until.keys().cloned().collect()
     }
 
-    pub(super) fn next_timeout(&self) -> Option<Time> {
+    pub(crate) fn next_timeout(&self) -> Option<Time> {
         self.until.values().min().copied()
     }
 }

@@ -13,7 +13,7 @@ use types::ready::occupied_cause;
 use types::reason::Reason;
 
 /// Returns those addresses of the `admitted` Services that have to be left to the routers.
-pub(super) fn occupied_vips(
+pub(crate) fn occupied_vips(
     admitted: &[(&Service, Vec<Vip>)],
     state: &State,
     config: &Config,
@@ -49,7 +49,7 @@ fn is_anycast(vip: Vip, state: &State, config: &Config) -> bool {
 }
 
 /// Returns the report about such an address, by which the cloud provider replaces it.
-pub(super) fn report(service: &Service, vip: Vip, state: &State) -> MissingAddress {
+pub(crate) fn report(service: &Service, vip: Vip, state: &State) -> MissingAddress {
     let remedy = "it is the anycast address of the routers of its subnet, so use another address";
     let problem = NodeProblem::not_announced(
         occupied_cause(vip),
