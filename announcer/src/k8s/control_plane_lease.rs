@@ -3,7 +3,7 @@
 use announcer_core::model::config::Config;
 use announcer_core::model::reserved_addresses::{ControlPlaneRecord, ReservedAddressEvent};
 use announcer_core::model::state::cluster::ClusterEvent;
-use announcer_core::planner::groups::CONTROL_PLANE_LEASE;
+use announcer_core::planner::placement::groups::CONTROL_PLANE_LEASE;
 use announcer_core::planner::state::Event;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, Client};

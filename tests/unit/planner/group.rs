@@ -2,7 +2,7 @@
 
 use announcer_core::model::config::Config;
 use announcer_core::model::hello::GroupName;
-use announcer_core::planner::control_plane::group_name;
+use announcer_core::planner::placement::control_plane::group_name;
 
 /// Returns the name of a group as case files have it.
 pub(crate) fn readable(name: &GroupName, config: &Config) -> String {

@@ -4,7 +4,7 @@ use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
 use crate::model::problems::NodeError;
 use crate::model::state::State;
-use crate::planner::groups::PlannedGroups;
+use crate::planner::placement::groups::PlannedGroups;
 use crate::planner::plan::LabelChanges;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -6,7 +6,7 @@ use crate::model::eligible_service::{EligibleService, GroupIdentity, GroupKey};
 use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver, describe_interface};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
-use crate::planner::candidates::no_candidate_reason;
+use crate::planner::placement::candidates::no_candidate_reason;
 use std::collections::{BTreeMap, BTreeSet};
 use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};
 use types::kubernetes::{NodeHealth, NodeName};

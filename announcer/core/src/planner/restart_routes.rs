@@ -4,8 +4,8 @@
 use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::interface_resolver::InterfaceResolver;
+use crate::planner::placement::classify_services;
 use crate::planner::plan::{Plan, RestartRoutes};
-use crate::planner::service_eligibility::classify_services;
 use crate::planner::state::PlannerState;
 use types::address::Vip;
 use types::kubernetes::{NodeHealth, Role};

@@ -6,10 +6,12 @@ use crate::model::eligible_service::{EligibleService, GroupIdentity, ProbedBy};
 use crate::model::problems::NotAnnouncedReason;
 use crate::model::state::State;
 use crate::model::state::ownership::WantedProbes;
+use crate::planner::placement::ClassifiedServices;
+use crate::planner::placement::unannounced::{
+    ProbeRule, occupied_routed_vip, vip_occupied_in_other_subnet,
+};
 use crate::planner::plan::{StatusUpdate, VipHost};
 use crate::planner::problems::ProblemFinder;
-use crate::planner::service_eligibility::ClassifiedServices;
-use crate::planner::unannounced::{ProbeRule, occupied_routed_vip, vip_occupied_in_other_subnet};
 use crate::planner::{disputed, leftovers, outside_pools, used_by_nodes};
 use std::collections::BTreeMap;
 use types::address::Vip;

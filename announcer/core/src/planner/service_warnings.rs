@@ -5,7 +5,7 @@ use crate::model::eligible_service::EligibleService;
 use crate::model::problems::{ENDPOINTS_FORBIDDEN, ServiceWarning};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
-use crate::planner::groups::requested_lease;
+use crate::planner::placement::groups::requested_lease;
 use crate::port_filter;
 use types::address::Vip;
 use types::annotations::SERVICE_INTERFACE;

@@ -3,9 +3,9 @@
 use crate::model::config::Config;
 use crate::model::state::State;
 use crate::model::traffic_rules::TrafficRules;
-use crate::planner::groups::PlannedGroups;
+use crate::planner::placement::ClassifiedServices;
+use crate::planner::placement::groups::PlannedGroups;
 use crate::planner::plan::Plan;
-use crate::planner::service_eligibility::ClassifiedServices;
 use crate::port_filter;
 use crate::port_filter::planning::Services;
 use std::collections::BTreeSet;

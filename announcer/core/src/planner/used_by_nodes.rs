@@ -3,8 +3,8 @@
 use crate::model::config::Config;
 use crate::model::state::State;
 use crate::planner::admission::vips_of_nodes::vips_of_this_node;
+use crate::planner::placement::ClassifiedServices;
 use crate::planner::plan::{StatusUpdate, update_of};
-use crate::planner::service_eligibility::ClassifiedServices;
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::ServiceKey;

@@ -4,8 +4,8 @@
 use crate::model::config::Config;
 use crate::model::problems::{NodeError, NotAnnouncedReason};
 use crate::planner::ownerless::has_no_candidate;
+use crate::planner::placement::ClassifiedServices;
 use crate::planner::plan::WithheldVips;
-use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::state::PlannerState;
 use std::collections::BTreeMap;
 use types::address::Vip;

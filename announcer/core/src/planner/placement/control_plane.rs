@@ -11,7 +11,7 @@ use crate::model::state::State;
 use crate::model::state::health::{Need, ServerHealth};
 use crate::model::vip_groups::{EligibleNodes, VipGroup};
 use crate::planner::features::Features;
-use crate::planner::groups::PlannedGroups;
+use crate::planner::placement::groups::PlannedGroups;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::address::Vip;
@@ -19,11 +19,11 @@ use types::kubernetes::{Access, NodeHealth, Role};
 use types::text::short_list;
 
 /// A group as the configuration describes it.
-pub(super) struct ConfiguredGroup<'a> {
+pub(crate) struct ConfiguredGroup<'a> {
     name: GroupName,
     /// `None` until names are resolved.
-    pub(super) addresses: Option<&'a BTreeSet<Vip>>,
-    pub(super) interface: Option<&'a InterfaceName>,
+    pub(crate) addresses: Option<&'a BTreeSet<Vip>>,
+    pub(crate) interface: Option<&'a InterfaceName>,
     /// One node at a time has it.
     is_elected: bool,
     /// What serves it on this host works, or the election decides whether a move helps.
@@ -33,7 +33,7 @@ pub(super) struct ConfiguredGroup<'a> {
 }
 
 /// Returns all groups in the order of the configuration; none if the control plane is not announced.
-pub(super) fn configured_groups<'a>(
+pub(crate) fn configured_groups<'a>(
     state: &'a State,
     config: &'a Config,
 ) -> Vec<ConfiguredGroup<'a>> {
@@ -83,7 +83,7 @@ fn peer_vip_state(vip: &PeerVip, state: &State, config: &Config) -> PeerVipState
 }
 
 /// Adds the groups that have an address.
-pub(super) fn add_vip_groups(
+pub(crate) fn add_vip_groups(
     vip_groups: &mut PlannedGroups,
     features: &Features,
     state: &State,
@@ -205,7 +205,7 @@ fn wrong_interface(
 impl ConfiguredGroup<'_> {
     /// Returns `true` if routes for the addresses should lead to this node: it owns them, if there is an election, and what
     /// serves them is healthy, if there is no ARP.
-    pub(super) fn is_served_here(
+    pub(crate) fn is_served_here(
         &self,
         vip_groups: &PlannedGroups,
         state: &State,
@@ -221,7 +221,7 @@ impl ConfiguredGroup<'_> {
 
 /// Returns `true` if routes may still be missing because the address, its owner or the health of what serves it is not
 /// known yet.
-pub(super) fn routes_incomplete(state: &State, config: &Config) -> bool {
+pub(crate) fn routes_incomplete(state: &State, config: &Config) -> bool {
     config.control_plane.as_ref().is_some_and(|control_plane| {
         state.control_plane.is_none()
             || control_plane.leader_election && !state.ownership.is_settled()
@@ -242,7 +242,7 @@ fn is_api_server_usable(state: &State) -> bool {
 }
 
 /// Returns `true` if `vip` is a regular address of this host.
-pub(super) fn is_own_address(vip: Vip, state: &State) -> bool {
+pub(crate) fn is_own_address(vip: Vip, state: &State) -> bool {
     state.network.has_regular_address(vip.ip())
 }
 

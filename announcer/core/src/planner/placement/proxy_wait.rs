@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use types::kubernetes::TrafficPolicy;
 
 /// Returns the waits that `event` starts; it must not be applied yet. Only a new pod starts one, so no edit withdraws a route.
-pub(super) fn started_by(event: &Event, all: &PlannerState, config: &Config) -> Vec<HealthEvent> {
+pub(crate) fn started_by(event: &Event, all: &PlannerState, config: &Config) -> Vec<HealthEvent> {
     let cluster = &all.common.cluster;
     let Event::Cluster(ClusterEvent::EndpointSliceUpdated(slice)) = event else {
         return Vec::new();
@@ -50,7 +50,7 @@ pub(super) fn started_by(event: &Event, all: &PlannerState, config: &Config) -> 
     vips.into_iter().map(|vip| HealthEvent::EndpointAwaited(service.key.clone(), vip)).collect()
 }
 
-pub(super) fn plan_checks(state: &State, config: &Config) -> EndpointChecks {
+pub(crate) fn plan_checks(state: &State, config: &Config) -> EndpointChecks {
     let mut checks = EndpointChecks::new();
     for (key, vip) in &state.health.awaited_endpoints {
         let mut listeners = Vec::new();

@@ -11,7 +11,7 @@ use crate::model::config::Config;
 use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
-use crate::planner::candidates::CandidateFinder;
+use crate::planner::placement::candidates::CandidateFinder;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::kubernetes::{NodeHealth, NodeName, Role};

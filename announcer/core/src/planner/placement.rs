@@ -6,6 +6,16 @@
 //!                                                        -> without: only in the status
 //! ```
 
+pub(super) mod candidates;
+pub mod control_plane;
+pub(super) mod departed_nodes;
+pub mod groups;
+pub(super) mod proxy_wait;
+pub(super) mod shared_routes;
+mod sharing;
+mod subnet_choice;
+pub mod unannounced;
+
 use crate::model::config::Config;
 use crate::model::eligible_service::{Contribution, EligibleService, ProbedBy};
 use crate::model::interface_resolver::InterfaceResolver;
@@ -14,20 +24,19 @@ use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::admission::router_anycast;
 use crate::planner::admission::{HostAddresses, admitted_vips};
-use crate::planner::candidates::{self, CandidateFinder};
-use crate::planner::sharing::{self, Requester};
 use crate::planner::state::PlannerState;
-use crate::planner::subnet_choice::SubnetChooser;
-use crate::planner::{proxy_wait, shared_routes, unannounced};
+use candidates::CandidateFinder;
+use sharing::Requester;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use subnet_choice::SubnetChooser;
 use types::kubernetes::{
     NodeHealth, NodeName, Service, ServiceKey, TrafficPolicy, nodes_by_endpoints,
 };
 
 /// Services sorted by whether they are announced.
 #[derive(Default)]
-pub(super) struct ClassifiedServices<'a> {
+pub(crate) struct ClassifiedServices<'a> {
     /// Services that some node announces, sorted by key.
     pub(super) announced: Vec<EligibleService<'a>>,
     /// Services that have their addresses, and no node that may announce them.

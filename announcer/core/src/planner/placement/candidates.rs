@@ -18,7 +18,7 @@ use types::text::short_list;
 type PoolAndSubnet = (Option<String>, Option<(IpNet, SubnetScope)>);
 
 /// Finds candidates once for each pool and subnet, because that takes a look at all nodes.
-pub(super) struct CandidateFinder<'a> {
+pub(crate) struct CandidateFinder<'a> {
     known: BTreeMap<PoolAndSubnet, Arc<Candidates>>,
     resolver: &'a InterfaceResolver<'a>,
     state: &'a State,
@@ -26,7 +26,7 @@ pub(super) struct CandidateFinder<'a> {
 }
 
 impl<'a> CandidateFinder<'a> {
-    pub(super) const fn new(
+    pub(crate) const fn new(
         resolver: &'a InterfaceResolver<'a>,
         state: &'a State,
         config: &'a Config,
@@ -35,7 +35,7 @@ impl<'a> CandidateFinder<'a> {
     }
 
     /// Returns the candidates for addresses with this `announcement` and `choice`.
-    pub(super) fn find(
+    pub(crate) fn find(
         &mut self,
         announcement: &Announcement,
         choice: &InterfaceChoice,
@@ -52,7 +52,7 @@ impl<'a> CandidateFinder<'a> {
 }
 
 /// Sets [`EligibleService::candidates`]. Services of one pool and subnet share them.
-pub(super) fn set_candidates(
+pub(crate) fn set_candidates(
     announced: &mut [EligibleService<'_>],
     finder: &mut CandidateFinder<'_>,
 ) {
@@ -81,7 +81,7 @@ pub(super) fn restrict_routes(announced: &mut [EligibleService<'_>]) {
 }
 
 /// Returns why no candidate can announce a Service, and what to do. `has_no_process` tells the nodes that seem to run no kube-vip.
-pub(super) fn no_candidate_reason(
+pub(crate) fn no_candidate_reason(
     eligible: &EligibleService<'_>,
     has_no_process: impl Fn(&NodeName) -> bool,
     state: &State,

@@ -7,25 +7,25 @@ use types::kubernetes::NodeName;
 use types::state_machine::Time;
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Departures {
+pub(crate) struct Departures {
     heard: BTreeSet<NodeName>,
     /// Silent nodes, with the end of the wait for their next process.
     awaited: BTreeMap<NodeName, Time>,
 }
 
 impl Departures {
-    pub(super) fn observe(&mut self, heard: &HeardNodes, now: Time) {
+    pub(crate) fn observe(&mut self, heard: &HeardNodes, now: Time) {
         let before = std::mem::replace(&mut self.heard, heard.keys().cloned().collect());
         self.awaited.extend(before.into_iter().map(|node| (node, now + RESTART_TIME)));
         self.awaited.retain(|node, _| !heard.contains_key(node));
     }
 
     /// Returns the nodes whose wait has just ended.
-    pub(super) fn take_due(&mut self, now: Time) -> Vec<NodeName> {
+    pub(crate) fn take_due(&mut self, now: Time) -> Vec<NodeName> {
         self.awaited.extract_if(.., |_, until| now >= *until).map(|(node, _)| node).collect()
     }
 
-    pub(super) fn next_timeout(&self) -> Option<Time> {
+    pub(crate) fn next_timeout(&self) -> Option<Time> {
         self.awaited.values().min().copied()
     }
 }

@@ -12,7 +12,7 @@ use crate::model::state::State;
 use crate::model::state::ownership::{AnswerChecks, WantedProbe, WantedProbes};
 use crate::model::subnets::{Probers, SubnetScope};
 use crate::planner::features::Features;
-use crate::planner::service_eligibility::ClassifiedServices;
+use crate::planner::placement::ClassifiedServices;
 use crate::planner::state::PlannerState;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
@@ -50,14 +50,14 @@ pub(super) fn set_unconfirmed_vips(
 }
 
 /// Returns whether other nodes wait for this one to probe an address of `service`.
-pub(super) fn is_prober_for(service: &Service, all: &PlannerState, config: &Config) -> bool {
+pub(crate) fn is_prober_for(service: &Service, all: &PlannerState, config: &Config) -> bool {
     let probers = all.common.cluster.subnets.probers();
     let mut vips = all.vips_of(service).into_iter();
     vips.any(|vip| !service.has_in_status(vip) && probers.of(vip) == Some(&config.node))
 }
 
 /// Returns a new routed address of `eligible` for which the prober of another subnet has found another host to answer.
-pub(super) fn vip_occupied_in_other_subnet(eligible: &EligibleService<'_>) -> Option<Vip> {
+pub(crate) fn vip_occupied_in_other_subnet(eligible: &EligibleService<'_>) -> Option<Vip> {
     if eligible.probed_by != ProbedBy::OtherSubnet {
         return None;
     }
@@ -66,7 +66,7 @@ pub(super) fn vip_occupied_in_other_subnet(eligible: &EligibleService<'_>) -> Op
 }
 
 /// Returns a new routed address of `eligible` for which this node has found another host to answer.
-pub(super) fn occupied_routed_vip(eligible: &EligibleService<'_>, state: &State) -> Option<Vip> {
+pub(crate) fn occupied_routed_vip(eligible: &EligibleService<'_>, state: &State) -> Option<Vip> {
     let mut unconfirmed = eligible.unconfirmed_vips.iter().copied();
     unconfirmed.find(|vip| state.ownership.probe_result(*vip) == Some(true))
 }
@@ -79,7 +79,7 @@ fn is_found_in_use(eligible: &EligibleService<'_>) -> bool {
 }
 
 /// Decides which addresses need a probe.
-pub(super) struct ProbeRule<'a> {
+pub(crate) struct ProbeRule<'a> {
     /// Addresses that are in the status of a Service that may have them.
     reported: BTreeSet<Vip>,
     resolver: &'a InterfaceResolver<'a>,
@@ -91,7 +91,7 @@ pub(super) struct ProbeRule<'a> {
 }
 
 impl<'a> ProbeRule<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         classified: &ClassifiedServices<'_>,
         resolver: &'a InterfaceResolver<'a>,
         all: &'a PlannerState,
@@ -112,7 +112,7 @@ impl<'a> ProbeRule<'a> {
     }
 
     /// Returns the addresses of `eligible` that need a probe.
-    pub(super) fn wanted_probes(&self, eligible: &EligibleService<'_>) -> WantedProbes {
+    pub(crate) fn wanted_probes(&self, eligible: &EligibleService<'_>) -> WantedProbes {
         let mut wanted = WantedProbes::new();
         if !needs_probes(eligible.announcement()) || eligible.probed_by == ProbedBy::OtherSubnet {
             return wanted;
@@ -201,7 +201,7 @@ impl<'a> ProbeRule<'a> {
     }
 
     /// Returns the new addresses of `eligible` that only the prober of another subnet may bring into the status.
-    pub(super) fn vips_left_to_probers(&self, eligible: &EligibleService<'_>) -> Vec<Vip> {
+    pub(crate) fn vips_left_to_probers(&self, eligible: &EligibleService<'_>) -> Vec<Vip> {
         if !eligible.announcement().is_routed_without_probe() {
             return Vec::new();
         }
@@ -224,7 +224,7 @@ impl<'a> ProbeRule<'a> {
 
     /// Returns whether the owner of the default group on another segment writes the status of `eligible`. Only that one can
     /// probe the addresses, and hears whether they have an owner.
-    pub(super) fn is_left_to_other_segment(&self, eligible: &EligibleService<'_>) -> bool {
+    pub(crate) fn is_left_to_other_segment(&self, eligible: &EligibleService<'_>) -> bool {
         if !needs_probes(eligible.announcement()) {
             return false;
         }
@@ -259,7 +259,7 @@ impl<'a> ProbeRule<'a> {
     }
 
     /// Returns an address of `eligible` for which another host answers.
-    pub(super) fn address_in_use(&self, eligible: &EligibleService<'_>) -> Option<Vip> {
+    pub(crate) fn address_in_use(&self, eligible: &EligibleService<'_>) -> Option<Vip> {
         self.wanted_probes(eligible)
             .into_keys()
             .find(|vip| self.state.ownership.probe_result(*vip) == Some(true))

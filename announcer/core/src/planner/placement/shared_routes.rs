@@ -101,7 +101,7 @@ fn deciding_vips(eligible: &EligibleService<'_>) -> Vec<Vip> {
 }
 
 /// Returns `false` if the node `name` is known to have no kube-vip: its hellos would arrive, and none ever has, or none for long.
-pub(super) fn may_run_announcer(
+pub(crate) fn may_run_announcer(
     name: &NodeName,
     resolver: &InterfaceResolver<'_>,
     state: &State,

@@ -13,7 +13,7 @@ use crate::model::peer_vip::PeerVipState;
 use crate::model::problems::NodeError;
 use crate::model::state::State;
 use crate::model::vip_groups::{EligibleNodes, VipGroup, VipGroups};
-use crate::planner::service_eligibility::eligible_nodes;
+use crate::planner::placement::eligible_nodes;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -25,21 +25,21 @@ use types::kubernetes::{
 
 /// VIP groups that this node is a candidate for.
 #[derive(Debug, Default)]
-pub(super) struct PlannedGroups {
+pub(crate) struct PlannedGroups {
     /// Groups by interface.
-    pub(super) by_interface: BTreeMap<InterfaceName, Arc<VipGroups>>,
+    pub(crate) by_interface: BTreeMap<InterfaceName, Arc<VipGroups>>,
     /// Names of the groups that stand for all of them, even without a usable interface.
-    pub(super) candidate_for: BTreeMap<Role, GroupName>,
+    pub(crate) candidate_for: BTreeMap<Role, GroupName>,
     /// Group of the control-plane address.
-    pub(super) control_plane: Option<(InterfaceName, GroupId)>,
+    pub(crate) control_plane: Option<(InterfaceName, GroupId)>,
     /// Outside a cluster, the group of each VIP in the order of the configuration.
-    pub(super) peer_vips: Vec<(GroupId, PeerVipState)>,
+    pub(crate) peer_vips: Vec<(GroupId, PeerVipState)>,
     /// Interfaces that the configuration needs, whatever Services request.
-    pub(super) required: BTreeSet<InterfaceName>,
+    pub(crate) required: BTreeSet<InterfaceName>,
     /// Gateways of the pools whose groups are on an interface.
-    pub(super) pool_gateways: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
+    pub(crate) pool_gateways: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
     /// Problems of interfaces.
-    pub(super) node_errors: BTreeSet<NodeError>,
+    pub(crate) node_errors: BTreeSet<NodeError>,
 }
 
 impl PlannedGroups {
@@ -82,7 +82,7 @@ impl PlannedGroups {
 
     /// Adds the group whose owner holds the DHCP leases without an address on the interface `name`: the owner of the default group
     /// may lack it.
-    pub(super) fn add_for_dhcp(
+    pub(crate) fn add_for_dhcp(
         &mut self,
         name: &str,
         resolver: &InterfaceResolver<'_>,
@@ -107,7 +107,7 @@ impl PlannedGroups {
     }
 
     /// Adds a group.
-    pub(super) fn add(&mut self, interface: InterfaceName, group: VipGroup) -> GroupId {
+    pub(crate) fn add(&mut self, interface: InterfaceName, group: VipGroup) -> GroupId {
         let id = GroupId::from(&group.name);
         let groups = self.by_interface.entry(interface).or_default();
         Arc::make_mut(groups).insert(id, Arc::new(group));
@@ -117,7 +117,7 @@ impl PlannedGroups {
 
 /// Returns the group of all Services without a group of their own, if it has a usable interface. It exists even when
 /// empty: its owner writes the statuses that no other owner writes.
-pub(super) fn default_group(
+pub(crate) fn default_group(
     resolver: &InterfaceResolver<'_>,
     state: &State,
     config: &Config,
@@ -127,7 +127,7 @@ pub(super) fn default_group(
 }
 
 /// Returns whether this node owns that group.
-pub(super) fn owns_default_group(
+pub(crate) fn owns_default_group(
     resolver: &InterfaceResolver<'_>,
     state: &State,
     config: &Config,
@@ -142,7 +142,7 @@ pub(super) fn default_group_key(config: &Config) -> GroupKey {
 
 /// VIP groups of Services. They are kept between plans, so that a changed Service does not cost a look at all others.
 #[derive(Debug, Default)]
-pub(super) struct ServiceGroups {
+pub(crate) struct ServiceGroups {
     by_choice: BTreeMap<InterfaceChoice, Arc<VipGroups>>,
     members: BTreeMap<ServiceKey, Member>,
     /// Members that only some nodes may announce.
@@ -182,7 +182,7 @@ impl PlacedGroup {
 
 impl ServiceGroups {
     /// Replaces the memberships of `services` by those of the ones that are `announced`, and tells these their groups.
-    pub(super) fn update(
+    pub(crate) fn update(
         &mut self,
         services: &BTreeSet<ServiceKey>,
         announced: &mut [EligibleService<'_>],
@@ -317,7 +317,7 @@ impl ServiceGroups {
     }
 
     /// Returns the group of a Service, whose owner also holds its DHCP lease.
-    pub(super) fn group_of(
+    pub(crate) fn group_of(
         &self,
         service: &ServiceKey,
         resolver: &InterfaceResolver<'_>,
@@ -330,7 +330,7 @@ impl ServiceGroups {
     }
 
     /// Returns all groups that have a usable interface.
-    pub(super) fn to_planned_groups(&self, state: &State, config: &Config) -> PlannedGroups {
+    pub(crate) fn to_planned_groups(&self, state: &State, config: &Config) -> PlannedGroups {
         let resolver = InterfaceResolver::new(state, config);
         let mut planned = PlannedGroups::default();
         let default_group = PlacedGroup::default_group(state, config);
@@ -466,7 +466,7 @@ pub const CONTROL_PLANE_LEASE: &str = "plndr-cp-lock";
 ///
 /// # Errors
 /// Why the request is ignored.
-pub(super) fn requested_lease(service: &Service) -> Result<Option<ObjectKey>, String> {
+pub(crate) fn requested_lease(service: &Service) -> Result<Option<ObjectKey>, String> {
     let Some(text) = service.options.lease_name.as_deref() else { return Ok(None) };
     let (namespace, name) = text.split_once('/').unwrap_or((&service.key.namespace, text));
     if name == CONTROL_PLANE_LEASE {
