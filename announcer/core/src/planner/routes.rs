@@ -1,6 +1,13 @@
 //! VIPs that are reached by routes: those with a route in the kernel table, and those that need an interface for this. The
 //! control-plane addresses are configured on an interface first, while what serves them is healthy.
 
+pub(super) mod restart_routes;
+pub(super) mod route_delay;
+pub(super) mod route_withdrawal;
+pub(super) mod shutdown_resets;
+pub(super) mod sole_vips;
+pub(super) mod traffic_rules;
+
 use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;

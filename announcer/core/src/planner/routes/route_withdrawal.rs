@@ -14,7 +14,7 @@ const DRAIN_TIME: Duration = Duration::from_secs(2);
 
 /// Draining routes, and since when each is.
 #[derive(Debug, Default)]
-pub(super) struct RouteDrain {
+pub(crate) struct RouteDrain {
     since: BTreeMap<IpNet, Time>,
     /// Time of the last plan.
     planned_at: Time,
@@ -22,7 +22,7 @@ pub(super) struct RouteDrain {
 
 impl RouteDrain {
     /// Removes the routes from `plan`, made at `now`, that have drained for long enough.
-    pub(super) fn withdraw_drained(&mut self, plan: &mut Plan, now: Time) {
+    pub(crate) fn withdraw_drained(&mut self, plan: &mut Plan, now: Time) {
         self.planned_at = now;
         let sessions = &mut plan.named_peers.sessions;
         self.since.retain(|prefix, _| {
@@ -45,7 +45,7 @@ impl RouteDrain {
     }
 
     /// Returns when the next route has drained.
-    pub(super) fn next_timeout(&self) -> Option<Time> {
+    pub(crate) fn next_timeout(&self) -> Option<Time> {
         let drained_at = self.since.values().map(|since| *since + DRAIN_TIME);
         drained_at.filter(|drained_at| *drained_at > self.planned_at).min()
     }
@@ -60,7 +60,7 @@ const MAX_SETTLE_TIME: Duration = Duration::from_secs(5);
 /// Delays the withdrawal of routes that a previous process announced. The timer starts when all initial lists have
 /// arrived.
 #[derive(Debug, Default)]
-pub(super) struct StaleRouteHold {
+pub(crate) struct StaleRouteHold {
     synced_since: Option<Time>,
     settled_since: Option<Time>,
     expired: bool,
@@ -68,7 +68,7 @@ pub(super) struct StaleRouteHold {
 
 impl StaleRouteHold {
     /// Returns whether routes that are not in `plan`, made at `now`, may be withdrawn.
-    pub(super) fn may_withdraw_stale_routes(&mut self, plan: &Plan, now: Time) -> bool {
+    pub(crate) fn may_withdraw_stale_routes(&mut self, plan: &Plan, now: Time) -> bool {
         if plan.incomplete {
             return false;
         }
@@ -80,7 +80,7 @@ impl StaleRouteHold {
 
     /// Returns when stale routes may be withdrawn if no other event comes; `None` if they may already, or have to wait for
     /// the initial lists.
-    pub(super) fn next_timeout(&self) -> Option<Time> {
+    pub(crate) fn next_timeout(&self) -> Option<Time> {
         self.ends_at().filter(|_| !self.expired)
     }
 

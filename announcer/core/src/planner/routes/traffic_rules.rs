@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Returns the rules of the VIPs of the `classified` Services.
-pub(super) fn traffic_rules(
+pub(crate) fn traffic_rules(
     classified: &ClassifiedServices<'_>,
     state: &State,
     config: &Config,
@@ -44,7 +44,7 @@ pub(super) fn traffic_rules(
 }
 
 /// Brings the uplinks in `rules` up to date, for a node with these VIP `groups` and the BGP peers of `plan`.
-pub(super) fn set_uplinks(
+pub(crate) fn set_uplinks(
     rules: &mut Arc<TrafficRules>,
     groups: &PlannedGroups,
     plan: &Plan,

@@ -11,7 +11,7 @@ use types::address::Vip;
 use types::kubernetes::{NodeHealth, Role};
 
 /// Returns the routes that stay for the last `plan` of a process, which advertises these `control_plane` addresses. It looks at all Services.
-pub(super) fn find(
+pub(crate) fn find(
     plan: &Plan,
     control_plane: &[Vip],
     all: &PlannerState,

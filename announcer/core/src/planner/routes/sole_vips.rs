@@ -16,7 +16,7 @@ use types::kubernetes::{NodeHealth, NodeName, Role};
 /// Returns these addresses. It looks at all Services, and is meant for the last plan of a process.
 ///
 /// The control-plane address is never among them: its API server is often stopped together with this process.
-pub(super) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet<Vip> {
+pub(crate) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet<Vip> {
     let state = &all.common;
     let mut vips = BTreeSet::new();
     let has_routes = Announcement::all(state, config).iter().any(Announcement::has_routes);

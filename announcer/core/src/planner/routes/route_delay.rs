@@ -11,7 +11,7 @@ use types::state_machine::Time;
 
 /// Keeps the routes as they were before Services were known, for some time.
 #[derive(Debug, Default)]
-pub(super) struct FirstRouteDelay {
+pub(crate) struct FirstRouteDelay {
     /// `None` if there is no delay, or it is over.
     delay: Option<Duration>,
     ends_at: Option<Time>,
@@ -20,12 +20,12 @@ pub(super) struct FirstRouteDelay {
 }
 
 impl FirstRouteDelay {
-    pub(super) fn new(delay: Option<Duration>) -> Self {
+    pub(crate) fn new(delay: Option<Duration>) -> Self {
         Self { delay, ..Self::default() }
     }
 
     /// Takes the routes that have to wait out of `plan`, made at `now`.
-    pub(super) fn hold_back(&mut self, plan: &mut Plan, now: Time) {
+    pub(crate) fn hold_back(&mut self, plan: &mut Plan, now: Time) {
         let Some(delay) = self.delay else { return };
         // Layer 2 addresses need no rules before their routes, because routers have one next hop for them.
         let has_rings = !plan.traffic_rules.routed.is_empty();
@@ -42,7 +42,7 @@ impl FirstRouteDelay {
         }
     }
 
-    pub(super) const fn next_timeout(&self) -> Option<Time> {
+    pub(crate) const fn next_timeout(&self) -> Option<Time> {
         self.ends_at
     }
 }

@@ -7,7 +7,7 @@ use crate::model::state::State;
 use crate::planner::placement::classify_services;
 use crate::planner::placement::shared_routes::may_run_announcer;
 use crate::planner::plan::Plan;
-use crate::planner::sole_vips::is_served_by_any;
+use crate::planner::routes::sole_vips::is_served_by_any;
 use crate::planner::state::PlannerState;
 use crate::shutdown_resets::ShutdownResets;
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ use std::net::IpAddr;
 use types::kubernetes::{NodeHealth, NodeName, ServiceKey};
 
 /// Returns them for the last `plan` of a process. It looks at all Services.
-pub(super) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> ShutdownResets {
+pub(crate) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> ShutdownResets {
     let state = &all.common;
     let mut resets = ShutdownResets::default();
     if !all.is_node_stopping || !config.services || plan.incomplete {
