@@ -6,33 +6,24 @@
 //! ```
 
 mod admission;
-mod disputed;
 mod feature_plans;
 pub mod features;
 mod followed_classes;
 pub mod interface_inputs;
-mod judgement;
 mod leftovers;
 mod node_labels;
 mod outside_pools;
-mod ownerless;
 pub mod placement;
 mod plan;
-mod problems;
+pub mod problems;
 pub mod readiness;
 mod ready_schedule;
-mod refusals;
 mod routes;
 mod service_plan;
-mod service_report;
 mod service_status;
-mod service_warnings;
 pub mod state;
 mod status_limiter;
-mod subnet_warnings;
 mod used_by_nodes;
-pub mod warning_schedule;
-mod withheld;
 pub mod write_causes;
 
 pub use plan::{
@@ -58,6 +49,7 @@ use crate::planner::feature_plans::KeptVips;
 use crate::planner::placement::departed_nodes::Departures;
 use crate::planner::placement::groups::PlannedGroups;
 use crate::planner::placement::{control_plane, proxy_wait};
+use crate::planner::problems::withheld;
 use crate::planner::routes::route_delay::FirstRouteDelay;
 use crate::planner::routes::route_withdrawal::{RouteDrain, StaleRouteHold};
 use crate::planner::routes::{restart_routes, shutdown_resets, sole_vips, traffic_rules};

@@ -1,7 +1,7 @@
 //! Reports the warnings of Services, in the log and as Events, and those of this Node as Events.
 
 use announcer_core::model::problems::{NodeError, Warnings};
-use announcer_core::planner::warning_schedule::{DueWarning, WarningSchedule};
+use announcer_core::planner::problems::warning_schedule::{DueWarning, WarningSchedule};
 use shared::events::{
     EventDeduplicator, EventRecorder, EventRequest, Severity, Subject, timeout_event,
 };

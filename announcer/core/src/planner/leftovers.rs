@@ -4,9 +4,9 @@
 use crate::model::eligible_service::AnnotationChanges;
 use crate::model::problems::NotAnnouncedReason;
 use crate::model::state::State;
-use crate::planner::ownerless::{groups_without_candidate, has_stopped};
 use crate::planner::plan::{StatusUpdate, update_of};
 use crate::planner::problems::ProblemFinder;
+use crate::planner::problems::ownerless::{groups_without_candidate, has_stopped};
 use crate::planner::service_status::{changed_conditions, empties_status};
 use crate::planner::state::PlannerState;
 use std::collections::BTreeMap;

@@ -3,18 +3,27 @@
 //!
 //! The owner of the default group reports what all nodes know, and the owner of a Service what only it knows.
 
+pub(super) mod disputed;
+pub(super) mod judgement;
+pub(super) mod ownerless;
+mod refusals;
+pub(super) mod service_report;
+mod service_warnings;
+pub(super) mod subnet_warnings;
+pub mod warning_schedule;
+pub(super) mod withheld;
+
 use crate::model::config::Config;
 use crate::model::eligible_service::{EligibleService, GroupKey, ProbedBy};
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning, without_remedy};
-use crate::planner::judgement::Reporter::{DefaultGroupOwner, Nobody, ThisNode};
-use crate::planner::judgement::{Judgement, ServiceProblem, Urgency, Verdict};
 use crate::planner::placement::ClassifiedServices;
 use crate::planner::placement::candidates::no_candidate_reason;
 use crate::planner::placement::groups::owns_default_group;
 use crate::planner::placement::unannounced::{ProbeRule, occupied_routed_vip};
 use crate::planner::state::PlannerState;
-use crate::planner::{disputed, ownerless, refusals, service_warnings, subnet_warnings};
+use judgement::Reporter::{DefaultGroupOwner, Nobody, ThisNode};
+use judgement::{Judgement, ServiceProblem, Urgency, Verdict};
 use std::collections::BTreeMap;
 use types::kubernetes::Service;
 use types::node_status::problem::{NodeProblem, ServiceCause};

@@ -1,9 +1,9 @@
 //! Decides when a verdict of this node is written to the condition `kube-vip.io/Ready`.
 
 use crate::model::state::State;
-use crate::planner::judgement::{Urgency, Verdict};
 use crate::planner::plan::{StatusUpdate, update_of};
-use crate::planner::warning_schedule::WARNING_DELAY;
+use crate::planner::problems::judgement::{Urgency, Verdict};
+use crate::planner::problems::warning_schedule::WARNING_DELAY;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;

@@ -12,7 +12,8 @@ use crate::planner::placement::unannounced::{
 };
 use crate::planner::plan::{StatusUpdate, VipHost};
 use crate::planner::problems::ProblemFinder;
-use crate::planner::{disputed, leftovers, outside_pools, used_by_nodes};
+use crate::planner::problems::disputed;
+use crate::planner::{leftovers, outside_pools, used_by_nodes};
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::{Ingress, NodeName, Service, ServiceKey};

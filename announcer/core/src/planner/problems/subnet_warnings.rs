@@ -18,7 +18,7 @@ fn needs_prefix_of_link(eligible: &EligibleService<'_>) -> bool {
 }
 
 /// Returns the layer 2 addresses that clients do not look for on the segment of `interface`.
-pub(super) fn vips_outside_subnets(
+pub(crate) fn vips_outside_subnets(
     eligible: &EligibleService<'_>,
     interface: &InterfaceName,
     all: &PlannerState,
@@ -40,7 +40,7 @@ pub(super) fn vips_outside_subnets(
 
 /// Returns the warnings for addresses that are not in a working prefix of their link. They are for
 /// the owner: other nodes may lack the interface.
-pub(super) fn subnet_warnings(
+pub(crate) fn subnet_warnings(
     eligible: &EligibleService<'_>,
     all: &PlannerState,
 ) -> Vec<ServiceWarning> {

@@ -39,7 +39,7 @@ pub(super) fn reasons_by_group<'a>(
 
 /// Returns why a Service that this node does not own seems to have no owner, and what to do. One node says so: the owner of
 /// the default group, or for an interface the last owner of the Service.
-pub(super) fn reason(
+pub(crate) fn reason(
     eligible: &EligibleService<'_>,
     owns_default_group: bool,
     resolver: &InterfaceResolver<'_>,
@@ -117,7 +117,7 @@ pub(super) fn has_no_candidate(
 
 /// Returns the groups that stay without an owner until an object is edited or a process starts. Unlike
 /// [`reason`], it leaves out what also holds during a failover.
-pub(super) fn groups_without_candidate<'a>(
+pub(crate) fn groups_without_candidate<'a>(
     announced: &'a [EligibleService<'_>],
     resolver: &InterfaceResolver<'_>,
     state: &State,
@@ -145,7 +145,7 @@ fn needs_other_owner(eligible: &EligibleService<'_>, state: &State) -> bool {
 
 /// Returns whether the process on another node is known to have stopped. One that was never heard may
 /// run on another segment, and would write its name again each time that this node removes it.
-pub(super) fn has_stopped(name: &NodeName, state: &State) -> bool {
+pub(crate) fn has_stopped(name: &NodeName, state: &State) -> bool {
     let cluster = &state.cluster;
     !cluster.is_heard(name)
         && (cluster.once_heard_nodes().contains_key(name) || cluster.is_unknown_node(name))

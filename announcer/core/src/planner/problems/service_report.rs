@@ -21,7 +21,7 @@ use types::node_status::problem::{NodeProblem, ServiceCause};
 use types::node_status::{MAX_ROUTED_NODES, RoutedAddressStatus, RoutedNodeStatus, ServiceStatus};
 
 /// Returns all Services of type LoadBalancer that the watch delivers.
-pub(super) fn service_report(
+pub(crate) fn service_report(
     mut classified: ClassifiedServices<'_>,
     resolver: &InterfaceResolver<'_>,
     all: &PlannerState,

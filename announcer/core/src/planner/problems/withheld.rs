@@ -3,9 +3,9 @@
 
 use crate::model::config::Config;
 use crate::model::problems::{NodeError, NotAnnouncedReason};
-use crate::planner::ownerless::has_no_candidate;
 use crate::planner::placement::ClassifiedServices;
 use crate::planner::plan::WithheldVips;
+use crate::planner::problems::ownerless::has_no_candidate;
 use crate::planner::state::PlannerState;
 use std::collections::BTreeMap;
 use types::address::Vip;
@@ -16,14 +16,14 @@ const MAX_LISTED: usize = 100;
 
 /// One such Service.
 #[derive(Debug)]
-pub(super) struct Withheld {
+pub(crate) struct Withheld {
     vips: Vec<Vip>,
     /// Set if a node that was started earlier may still announce them.
     error: Option<NodeError>,
 }
 
 /// Returns the withheld ones of the `classified` Services.
-pub(super) fn find(
+pub(crate) fn find(
     classified: &ClassifiedServices<'_>,
     all: &PlannerState,
     config: &Config,
@@ -57,7 +57,7 @@ pub(super) fn find(
 }
 
 /// Returns the addresses of the first of the `withheld` Services.
-pub(super) fn first_vips(withheld: &BTreeMap<ServiceKey, Withheld>) -> WithheldVips {
+pub(crate) fn first_vips(withheld: &BTreeMap<ServiceKey, Withheld>) -> WithheldVips {
     let mut by_vip = WithheldVips::new();
     for (key, service) in withheld.iter().take(MAX_LISTED) {
         for vip in &service.vips {
@@ -68,6 +68,6 @@ pub(super) fn first_vips(withheld: &BTreeMap<ServiceKey, Withheld>) -> WithheldV
 }
 
 /// Returns why this node is not ready because of `withheld` Services; one cause is enough.
-pub(super) fn node_error(withheld: &BTreeMap<ServiceKey, Withheld>) -> Option<NodeError> {
+pub(crate) fn node_error(withheld: &BTreeMap<ServiceKey, Withheld>) -> Option<NodeError> {
     withheld.values().find_map(|service| service.error.clone())
 }

@@ -31,7 +31,7 @@ fn is_reported(service: &Service) -> bool {
     matches!(service.ready(), Some(Ready::WithWarning(problem)) if problem.is(Reason::AddressConflict))
 }
 
-pub(super) fn wanted_probes(
+pub(crate) fn wanted_probes(
     eligible: &EligibleService<'_>,
     resolver: &InterfaceResolver<'_>,
     state: &State,
@@ -43,7 +43,7 @@ pub(super) fn wanted_probes(
     suspected_vips(eligible, state).filter_map(with_interface).collect()
 }
 
-pub(super) fn warning(eligible: &EligibleService<'_>, state: &State) -> Option<ServiceWarning> {
+pub(crate) fn warning(eligible: &EligibleService<'_>, state: &State) -> Option<ServiceWarning> {
     let with_result = |result| {
         suspected_vips(eligible, state).find(|vip| state.ownership.probe_result(*vip) == result)
     };

@@ -10,16 +10,16 @@ use types::reason::Impact;
 /// One problem of a Service.
 pub(super) struct ServiceProblem {
     /// Its reason, cause and remedy for the Event and the condition; `None` if it gets neither.
-    pub(super) warning: Option<ServiceWarning>,
+    pub(crate) warning: Option<ServiceWarning>,
     /// Its cause and remedy for `/status`, if it holds whoever owns what. `doctor` hears no node, and reports only these.
     pub(super) refusal: Option<(ServiceCause, NodeProblem)>,
     /// Clients do not reach the Service, so the condition is `False`.
-    pub(super) is_dark: bool,
+    pub(crate) is_dark: bool,
     pub(super) event_by: Reporter,
     /// Who writes the condition because of it. The node that writes `True` also names the warnings that others report.
     pub(super) condition_by: Reporter,
     /// How soon the condition shows it. For the Event, [`ServiceWarning::is_delayed`] decides.
-    pub(super) urgency: Urgency,
+    pub(crate) urgency: Urgency,
 }
 
 /// The node that reports a problem.
@@ -34,7 +34,7 @@ pub(super) enum Reporter {
 
 /// When a condition is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Urgency {
+pub(crate) enum Urgency {
     Immediate,
     /// It is certain but usual for a moment: it gets no write of its own unless it lasts.
     WithNextWrite,
@@ -44,7 +44,7 @@ pub(super) enum Urgency {
 
 impl ServiceProblem {
     /// Creates a problem with which clients reach the Service.
-    pub(super) const fn warning(warning: ServiceWarning, reporter: Reporter) -> Self {
+    pub(crate) const fn warning(warning: ServiceWarning, reporter: Reporter) -> Self {
         Self {
             urgency: if warning.is_delayed() { Urgency::IfItLasts } else { Urgency::Immediate },
             warning: Some(warning),
@@ -80,33 +80,33 @@ impl ServiceProblem {
 
 /// The condition that a Service should have.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Verdict {
+pub(crate) struct Verdict {
     /// `None`: it should have none.
-    pub(super) ready: Option<Ready>,
-    pub(super) urgency: Urgency,
+    pub(crate) ready: Option<Ready>,
+    pub(crate) urgency: Urgency,
 }
 
 /// What this node can tell about a Service.
-pub(super) struct Judgement<'a> {
-    pub(super) service: &'a Service,
+pub(crate) struct Judgement<'a> {
+    pub(crate) service: &'a Service,
     /// In the order in which the condition takes them.
     pub(super) problems: Vec<ServiceProblem>,
     /// The condition if there are none. `None`: another node decides that, or nobody while a move is under way.
     pub(super) without_problems: Option<Verdict>,
     /// Another node or program knows better, so this node leaves the condition alone whatever it finds.
     pub(super) leaves_condition: bool,
-    pub(super) owns_default_group: bool,
+    pub(crate) owns_default_group: bool,
 }
 
 impl Judgement<'_> {
     /// Returns the Events that this node reports.
-    pub(super) fn events(&self) -> impl Iterator<Item = &ServiceWarning> {
+    pub(crate) fn events(&self) -> impl Iterator<Item = &ServiceWarning> {
         let reported = self.problems.iter().filter(|problem| self.is_this_node(problem.event_by));
         reported.filter_map(|problem| problem.warning.as_ref())
     }
 
     /// Returns the condition that this node writes. `has_update` tells whether it changes the Service anyway.
-    pub(super) fn condition(&self, has_update: bool) -> Option<Verdict> {
+    pub(crate) fn condition(&self, has_update: bool) -> Option<Verdict> {
         let is_written_here = |problem: &ServiceProblem| {
             self.is_this_node(problem.condition_by)
                 || has_update && problem.urgency == Urgency::WithNextWrite
@@ -139,7 +139,7 @@ impl Judgement<'_> {
     }
 
     /// Returns why the Service is not announced. A node that finds nothing goes by the condition, which the one that knows has written.
-    pub(super) fn not_announced(&self) -> Option<(ServiceCause, NodeProblem)> {
+    pub(crate) fn not_announced(&self) -> Option<(ServiceCause, NodeProblem)> {
         if let Some(refusal) = self.problems.iter().find_map(|problem| problem.refusal.clone()) {
             return Some(refusal);
         }
