@@ -25,7 +25,7 @@ use announcer_core::model::vip_groups::{OwnershipByInterface, VipGroup};
 use announcer_core::planner::interface_inputs::interface_inputs;
 use announcer_core::planner::readiness::not_ready_reason;
 use announcer_core::planner::state::Event;
-use announcer_core::planner::write_causes::edited_or_moved_service;
+use announcer_core::planner::writes::write_causes::edited_or_moved_service;
 use announcer_core::planner::{Plan, Planner, VipHost};
 use futures::future::OptionFuture;
 use shared::clock::{Clock, sleep_until};

@@ -10,21 +10,14 @@ mod feature_plans;
 pub mod features;
 mod followed_classes;
 pub mod interface_inputs;
-mod leftovers;
-mod node_labels;
-mod outside_pools;
 pub mod placement;
 mod plan;
 pub mod problems;
 pub mod readiness;
-mod ready_schedule;
 mod routes;
 mod service_plan;
-mod service_status;
 pub mod state;
-mod status_limiter;
-mod used_by_nodes;
-pub mod write_causes;
+pub mod writes;
 
 pub use plan::{
     EndpointChecks, LabelChanges, Plan, RestartRoutes, StatusUpdate, VipHost, WithheldVips,
@@ -55,7 +48,8 @@ use crate::planner::routes::route_withdrawal::{RouteDrain, StaleRouteHold};
 use crate::planner::routes::{restart_routes, shutdown_resets, sole_vips, traffic_rules};
 use crate::planner::service_plan::ServicePlan;
 use crate::planner::state::{Event, PlannerState};
-use crate::planner::status_limiter::{RemovalLimiter, RewriteLimiter, StatusLimiter};
+use crate::planner::writes::status_limiter::{RemovalLimiter, RewriteLimiter, StatusLimiter};
+use crate::planner::writes::{leftovers, node_labels};
 use crate::status::ServiceReport;
 use std::sync::Arc;
 use std::time::Duration;

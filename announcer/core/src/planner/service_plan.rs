@@ -9,18 +9,18 @@ use crate::model::problems::{Warnings, add_warning};
 use crate::model::state::ownership::WantedProbes;
 use crate::model::traffic_rules::TrafficRules;
 use crate::planner::feature_plans::ServiceParts;
-use crate::planner::node_labels::{self, ServiceLabel};
 use crate::planner::placement::groups::ServiceGroups;
 use crate::planner::placement::{ClassifiedServices, classify_services};
 use crate::planner::plan::StatusUpdate;
 use crate::planner::problems::ProblemFinder;
 use crate::planner::problems::service_report::service_report;
 use crate::planner::problems::withheld::{self, Withheld};
-use crate::planner::ready_schedule::ReadySchedule;
 use crate::planner::routes::RoutedVips;
 use crate::planner::routes::traffic_rules::traffic_rules;
-use crate::planner::service_status;
 use crate::planner::state::PlannerState;
+use crate::planner::writes;
+use crate::planner::writes::node_labels::{self, ServiceLabel};
+use crate::planner::writes::ready_schedule::ReadySchedule;
 use crate::status::ServiceReport;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -146,7 +146,7 @@ impl ServicePlan {
             let owns_default_group = finder.owns_default_group;
             self.owns_default_group = owns_default_group;
             if config.update_status {
-                (status_updates, probes) = service_status::status_updates(&finder);
+                (status_updates, probes) = writes::status_updates(&finder);
             }
             for (service, admission) in classified.all() {
                 let judgement = finder.judge(service, admission);
@@ -161,7 +161,7 @@ impl ServicePlan {
                 }
             }
             let refused = classified.not_announced.iter().filter(|(service, reason)| {
-                owns_default_group && service_status::is_refusal(service, reason, config)
+                owns_default_group && writes::is_refusal(service, reason, config)
             });
             self.refused.extend(refused.map(|(service, _)| service.key.clone()));
         }

@@ -26,7 +26,7 @@ struct Change {
 
 /// The verdicts of this node that are not written yet.
 #[derive(Debug, Default)]
-pub(super) struct ReadySchedule {
+pub(crate) struct ReadySchedule {
     changes: BTreeMap<ServiceKey, Change>,
     /// Hashes of the problems that this node still finds, and that it has seen on their Services.
     accepted: BTreeMap<ServiceKey, u64>,
@@ -35,7 +35,7 @@ pub(super) struct ReadySchedule {
 
 impl ReadySchedule {
     /// Moves what is known of `services` to a schedule of its own.
-    pub(super) fn split_off(&mut self, services: &BTreeSet<ServiceKey>) -> Self {
+    pub(crate) fn split_off(&mut self, services: &BTreeSet<ServiceKey>) -> Self {
         let mut removed = Self::default();
         for key in services {
             removed.changes.extend(self.changes.remove_entry(key));
@@ -45,7 +45,7 @@ impl ReadySchedule {
     }
 
     /// Adds a new `verdict`. If it was in `before`, it keeps its history.
-    pub(super) fn add(&mut self, service: &Service, verdict: Verdict, before: &Self) {
+    pub(crate) fn add(&mut self, service: &Service, verdict: Verdict, before: &Self) {
         let key = &service.key;
         let is_written = service.has_ready(verdict.ready.as_ref());
         let problem = verdict.ready.as_ref().and_then(Ready::problem).map(hash);
@@ -67,7 +67,7 @@ impl ReadySchedule {
     }
 
     /// Adds the changes that are due at `now` to `updates`.
-    pub(super) fn add_due(
+    pub(crate) fn add_due(
         &mut self,
         updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
         state: &State,
@@ -98,7 +98,7 @@ impl ReadySchedule {
     }
 
     /// Returns when the next delayed change is due.
-    pub(super) const fn next_timeout(&self) -> Option<Time> {
+    pub(crate) const fn next_timeout(&self) -> Option<Time> {
         self.next_timeout
     }
 }

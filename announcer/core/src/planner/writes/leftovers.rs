@@ -7,8 +7,8 @@ use crate::model::state::State;
 use crate::planner::plan::{StatusUpdate, update_of};
 use crate::planner::problems::ProblemFinder;
 use crate::planner::problems::ownerless::{groups_without_candidate, has_stopped};
-use crate::planner::service_status::{changed_conditions, empties_status};
 use crate::planner::state::PlannerState;
+use crate::planner::writes::{changed_conditions, empties_status};
 use std::collections::BTreeMap;
 use types::annotations::VIP_HOST;
 use types::kubernetes::{NodeName, Service, ServiceKey};
@@ -80,7 +80,7 @@ fn names_stopped_node(service: &Service, state: &State) -> bool {
 }
 
 /// Returns the updates of Services that have another type now.
-pub(super) fn updates_of_other_types(
+pub(crate) fn updates_of_other_types(
     all: &PlannerState,
 ) -> impl Iterator<Item = (ServiceKey, StatusUpdate)> {
     all.common.cluster.former_load_balancers().filter_map(|service| {

@@ -16,7 +16,7 @@ const PLAN_INTERVAL_PER_UPDATE: Duration = Duration::from_micros(200);
 
 /// Token bucket for updates that only change the announcing node.
 #[derive(Debug)]
-pub(super) struct StatusLimiter {
+pub(crate) struct StatusLimiter {
     tokens: f64,
     refilled_at: Time,
     /// Services whose update has its token. It is planned until it is written.
@@ -40,7 +40,7 @@ impl Default for StatusLimiter {
 
 impl StatusLimiter {
     /// Removes the updates that have to wait at `now`.
-    pub(super) fn limit(&mut self, updates: &mut BTreeMap<ServiceKey, StatusUpdate>, now: Time) {
+    pub(crate) fn limit(&mut self, updates: &mut BTreeMap<ServiceKey, StatusUpdate>, now: Time) {
         let refill = now.since(self.refilled_at).as_secs_f64() * HOST_UPDATES_PER_SECOND;
         let max_tokens = HOST_UPDATES_PER_SECOND * self.burst_interval.as_secs_f64().max(1.0);
         self.tokens = (self.tokens + refill).min(max_tokens);
@@ -69,12 +69,12 @@ impl StatusLimiter {
     }
 
     /// Returns when more updates are allowed; `None` if none has to wait.
-    pub(super) fn next_timeout(&self) -> Option<Time> {
+    pub(crate) fn next_timeout(&self) -> Option<Time> {
         self.has_waiting.then(|| self.refilled_at + REFILL_INTERVAL.max(self.burst_interval))
     }
 
     /// Returns how long the plan after a written update should wait at least.
-    pub(super) const fn burst_interval(&self) -> Duration {
+    pub(crate) const fn burst_interval(&self) -> Duration {
         self.burst_interval
     }
 }
@@ -86,14 +86,14 @@ const REWRITE_PERIOD: Duration = Duration::from_secs(10);
 /// Limits how often the addresses of one Service are written. Nodes can disagree on whether a DHCP lease runs, because of their
 /// clocks or their versions, and would undo each other's status as fast as the API server answers.
 #[derive(Debug, Default)]
-pub(super) struct RewriteLimiter {
+pub(crate) struct RewriteLimiter {
     /// End of the period, and the versions that were to be changed in it.
     recent: BTreeMap<ServiceKey, (Time, BTreeSet<ResourceVersion>)>,
 }
 
 impl RewriteLimiter {
     /// Removes the updates that have to wait, of the Services that `applies` to.
-    pub(super) fn limit(
+    pub(crate) fn limit(
         &mut self,
         updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
         applies: impl Fn(&ServiceKey) -> bool,
@@ -111,7 +111,7 @@ impl RewriteLimiter {
         });
     }
 
-    pub(super) fn next_timeout(&self) -> Option<Time> {
+    pub(crate) fn next_timeout(&self) -> Option<Time> {
         self.recent
             .values()
             .filter(|(_, writes)| writes.len() > MAX_REWRITES)
@@ -126,7 +126,7 @@ const REMOVAL_PERIOD: Duration = Duration::from_secs(600);
 /// Removes the status of a refused Service once. During a migration its owner may be the original kube-vip, which does not refuse
 /// it, and writes it again.
 #[derive(Debug, Default)]
-pub(super) struct RemovalLimiter {
+pub(crate) struct RemovalLimiter {
     /// Services whose removal is planned.
     started: BTreeSet<ServiceKey>,
     /// Services whose status was removed, with the time until which it is left alone.
@@ -136,7 +136,7 @@ pub(super) struct RemovalLimiter {
 
 impl RemovalLimiter {
     /// Removes the updates that have to wait, of the `refused` Services.
-    pub(super) fn limit(
+    pub(crate) fn limit(
         &mut self,
         updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
         refused: &BTreeSet<ServiceKey>,
@@ -157,7 +157,7 @@ impl RemovalLimiter {
         self.next_timeout = waiting.iter().filter_map(|key| self.removed.get(key)).min().copied();
     }
 
-    pub(super) const fn next_timeout(&self) -> Option<Time> {
+    pub(crate) const fn next_timeout(&self) -> Option<Time> {
         self.next_timeout
     }
 }

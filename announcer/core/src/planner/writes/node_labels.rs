@@ -17,14 +17,14 @@ const MAX_LABEL_LEN: usize = 63;
 
 /// Label for a Service that this node announces.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct ServiceLabel {
+pub(crate) struct ServiceLabel {
     /// `name.namespace`, which follows the slash.
     name: String,
     value: String,
 }
 
 /// Returns the labels for those of the `announced` Services that this node announces.
-pub(super) fn service_labels(
+pub(crate) fn service_labels(
     announced: &[EligibleService<'_>],
     state: &State,
     config: &Config,
@@ -41,7 +41,7 @@ pub(super) fn service_labels(
 }
 
 /// Returns the labels to change so that the Node has `service_labels`; none until the Node is known.
-pub(super) fn label_changes(
+pub(crate) fn label_changes(
     service_labels: &BTreeMap<ServiceKey, ServiceLabel>,
     state: &State,
     config: &Config,
@@ -74,7 +74,7 @@ pub(super) fn label_changes(
 
 /// Returns the change of the label for the control-plane address; none while it is right. Without Services, Nodes are not
 /// watched, and the label is always in the plan: it is written at the start and when the owner changes.
-pub(super) fn control_plane_label(
+pub(crate) fn control_plane_label(
     vip_groups: &PlannedGroups,
     state: &State,
     config: &Config,

@@ -1,6 +1,14 @@
 //! Status updates of Services. The owner of a Service writes its status; the owner of the default group writes that of
 //! Services without an owner. The prober of a subnet adds the new routed addresses that it has found to be free.
 
+pub(super) mod leftovers;
+pub(super) mod node_labels;
+mod outside_pools;
+pub(super) mod ready_schedule;
+pub(super) mod status_limiter;
+mod used_by_nodes;
+pub mod write_causes;
+
 use crate::model::config::Config;
 use crate::model::eligible_service::{EligibleService, GroupIdentity, ProbedBy};
 use crate::model::problems::NotAnnouncedReason;
@@ -13,7 +21,6 @@ use crate::planner::placement::unannounced::{
 use crate::planner::plan::{StatusUpdate, VipHost};
 use crate::planner::problems::ProblemFinder;
 use crate::planner::problems::disputed;
-use crate::planner::{leftovers, outside_pools, used_by_nodes};
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::{Ingress, NodeName, Service, ServiceKey};
