@@ -24,34 +24,28 @@ pub use plan::{
 };
 
 use crate::bgp::peers::keep_running_sessions;
-use crate::bgp::pool_rules::unusable_peer_error;
 use crate::dns::WantedNames;
 use crate::model::affected::Affected;
 use crate::model::announcement::Announcement;
 use crate::model::bgp_peer::PeerConfig;
 use crate::model::config::{Config, RouterIdSource};
 use crate::model::needs::assess;
-use crate::model::problems::NodeError;
 use crate::model::reserved_addresses::ReservedAddressEvent;
 use crate::model::state::cluster::ClusterEvent;
-use crate::model::tenants::TenantRules;
 use crate::planner::admission::replaced::ReplacedServices;
-use crate::planner::admission::vips_of_nodes;
 use crate::planner::admission::vips_of_nodes::AwaitedNodes;
 use crate::planner::feature_plans::KeptVips;
 use crate::planner::placement::departed_nodes::Departures;
 use crate::planner::placement::groups::PlannedGroups;
 use crate::planner::placement::{control_plane, proxy_wait};
-use crate::planner::problems::withheld;
 use crate::planner::routes::route_delay::FirstRouteDelay;
 use crate::planner::routes::route_withdrawal::{RouteDrain, StaleRouteHold};
-use crate::planner::routes::{restart_routes, shutdown_resets, sole_vips, traffic_rules};
+use crate::planner::routes::{restart_routes, shutdown_resets, sole_vips};
 use crate::planner::service_plan::ServicePlan;
-use crate::planner::state::{Event, PlannerState};
+use crate::planner::state::{Event, Inputs, PlannerState};
+use crate::planner::writes::node_labels;
 use crate::planner::writes::status_limiter::{RemovalLimiter, RewriteLimiter, StatusLimiter};
-use crate::planner::writes::{leftovers, node_labels};
 use crate::status::ServiceReport;
-use std::sync::Arc;
 use std::time::Duration;
 use types::state_machine::{StateMachine, Time};
 
@@ -120,7 +114,7 @@ impl Planner {
     /// Returns which Services are announced and why the others are not, for `kube-vip status`.
     #[must_use]
     pub fn service_report(&self) -> ServiceReport {
-        self.service_plan.report(&self.state, &self.config)
+        self.service_plan.report(&Inputs::new(&self.state, &self.config))
     }
 
     /// Returns the DNS names of Services to resolve, as [`Plan::dns_names`].
@@ -300,50 +294,17 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
     plan.drain_targets = state.cluster.drain_targets(&config.node);
     plan.is_cordoned = state.cluster.is_cordoned(&config.node);
     plan.is_only_node = state.cluster.is_only_node(&config.node);
+    let inputs = &Inputs::new(all, config);
     let mut vip_groups = PlannedGroups::default();
     if config.services && state.is_synced() {
-        if state.cluster.is_unknown_node(&config.node) && !state.shutting_down {
-            plan.node_errors.insert(NodeError::NodeUnknown(config.node.clone()));
-        }
-        if let (TenantRules::WithoutPools, Some(key)) =
-            (&state.cluster.tenant_rules, &config.tenant_pools)
-        {
-            plan.node_errors.insert(NodeError::TenantPoolsMissing(key.clone()));
-        }
-        plan.node_errors.extend(vips_of_nodes::node_errors(state, config));
-        service_plan.update(all, config);
-        vip_groups = service_plan.groups.to_planned_groups(state, config);
-        traffic_rules::set_uplinks(
-            &mut service_plan.traffic_rules,
-            &vip_groups,
-            &plan,
-            state,
-            config,
-        );
-        plan.traffic_rules = Arc::clone(&service_plan.traffic_rules);
-        plan.label_changes =
-            node_labels::label_changes(&service_plan.labels, state, config, &mut plan.node_errors);
-        service_plan.routed_vips.add_to(&mut plan, state, config);
-        plan.status_updates = service_plan.status_updates.clone();
-        if service_plan.owns_default_group && config.update_status && !state.shutting_down {
-            plan.status_updates.extend(leftovers::updates_of_other_types(all));
-        }
-        plan.follows_control_plane_lease =
-            service_plan.owns_default_group && config.control_plane_sharing.is_some();
-        plan.probes = service_plan.probes.clone();
-        plan.occupied_vips = Arc::clone(&service_plan.occupied_vips);
-        plan.endpoint_checks = proxy_wait::plan_checks(state, config);
-        plan.warnings = Arc::clone(&service_plan.warnings);
-        plan.withheld_vips = withheld::first_vips(&service_plan.withheld);
-        plan.node_errors.extend(withheld::node_error(&service_plan.withheld));
-        let vips = || service_plan.vips().map(|(vip, _)| vip);
-        plan.node_errors.extend(unusable_peer_error(vips, state, config));
+        service_plan.update(inputs);
+        vip_groups = service_plan.add_to(&mut plan, inputs);
     }
-    control_plane::add_vip_groups(&mut vip_groups, features, state, config);
+    control_plane::add_vip_groups(&mut vip_groups, inputs);
     plan.label_changes.extend(node_labels::control_plane_label(&vip_groups, state, config));
     let control_plane_routes = routes::add_control_plane(&vip_groups, state, config, &mut plan);
-    features.add_to_plan(&mut plan, service_plan, &control_plane_routes, state, config);
-    features.plan_dhcp_leases(&mut plan, service_plan, &mut vip_groups, state, config);
+    features.add_to_plan(&mut plan, service_plan, &control_plane_routes, inputs);
+    features.plan_dhcp_leases(&mut plan, service_plan, &mut vip_groups, inputs);
     plan.routes_incomplete = routes::routes_incomplete(&plan, state, config);
     if !state.shutting_down {
         plan.node_errors.extend(vip_groups.node_errors);
@@ -358,9 +319,9 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
     features.give_up_unusable(&mut plan, config);
     features.plan_restart_checks(&mut plan, state, config);
     if state.shutting_down {
-        plan.sole_vips = sole_vips::find(&plan, all, config);
-        plan.restart_routes = restart_routes::find(&plan, &control_plane_routes, all, config);
-        plan.shutdown_resets = shutdown_resets::find(&plan, all, config);
+        plan.sole_vips = sole_vips::find(&plan, inputs);
+        plan.restart_routes = restart_routes::find(&plan, &control_plane_routes, inputs);
+        plan.shutdown_resets = shutdown_resets::find(&plan, inputs);
     }
     plan
 }

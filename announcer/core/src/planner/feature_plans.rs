@@ -12,7 +12,6 @@ use crate::health::cluster_link;
 use crate::lost_nodes::planning::AffectedServices;
 use crate::model::config::Config;
 use crate::model::eligible_service::{Contribution, EligibleService};
-use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::state::State;
 use crate::model::traffic_rules::TrafficRules;
 use crate::planner::admission::check_scope;
@@ -21,6 +20,7 @@ use crate::planner::placement::ClassifiedServices;
 use crate::planner::placement::groups::{PlannedGroups, default_group};
 use crate::planner::plan::Plan;
 use crate::planner::service_plan::{ConnectedServices, ServicePlan};
+use crate::planner::state::Inputs;
 use crate::port_filter::DHCP_CLIENT_PORT;
 use crate::port_filter::planning::open_ports_without_service;
 use crate::port_mapping::plan::PlannedMappings;
@@ -42,9 +42,9 @@ impl Features {
         eligible: &EligibleService<'_>,
         parts: &ServiceParts,
         rules: &TrafficRules,
-        state: &State,
-        config: &Config,
+        inputs: &Inputs<'_>,
     ) -> Contribution {
+        let Inputs { state, config, .. } = inputs;
         self.names
             .contribution(eligible.service)
             .and(dhcp::planning::contribution(&self.dhcp, eligible.service))
@@ -97,9 +97,9 @@ impl Features {
         plan: &mut Plan,
         services: &ServicePlan,
         routed: &[Vip],
-        state: &State,
-        config: &Config,
+        inputs: &Inputs<'_>,
     ) {
+        let Inputs { state, config, .. } = inputs;
         if config.services && state.is_synced() {
             plan.dns_names = self.dns_names(state, config, services.owns_default_group);
             plan.networks = pool_networks::planning::plan(state, config);
@@ -156,25 +156,24 @@ impl Features {
         plan: &mut Plan,
         services: &ServicePlan,
         groups: &mut PlannedGroups,
-        state: &State,
-        config: &Config,
+        inputs: &Inputs<'_>,
     ) {
+        let Inputs { state, config, resolver, .. } = inputs;
         if !dhcp::planning::is_used(&self.dhcp, config) {
             return;
         }
-        let resolver = InterfaceResolver::new(state, config);
         let requested = dhcp::planning::requested_interfaces(&self.dhcp).into_iter();
         let by_interface = requested
             .filter(|_| state.is_synced())
-            .map(|name| (name, groups.add_for_dhcp(name, &resolver, state, config)));
+            .map(|name| (name, groups.add_for_dhcp(name, inputs)));
         let groups = Groups {
             by_interface: by_interface.collect(),
-            default: default_group(&resolver, state, config),
+            default: default_group(inputs),
             control_plane: groups.control_plane.clone(),
-            of_service: &|key| services.groups.group_of(key, &resolver),
+            of_service: &|key| services.groups.group_of(key, resolver),
         };
         plan.dhcp =
-            Arc::new(dhcp::planning::plan(&self.dhcp, &groups, services.vips(), &resolver, state));
+            Arc::new(dhcp::planning::plan(&self.dhcp, &groups, services.vips(), resolver, state));
         if state.is_synced() && !state.shutting_down {
             let records =
                 dhcp::planning::holder_annotations(&self.dhcp, services.owns_default_group, state);
@@ -202,9 +201,9 @@ impl ServiceParts {
         connected: &ConnectedServices,
         classified: &ClassifiedServices<'_>,
         rules: &mut TrafficRules,
-        (state, features): (&State, &Features),
-        config: &Config,
+        inputs: &Inputs<'_>,
     ) {
+        let Inputs { all, state, config, .. } = inputs;
         let ConnectedServices { services, vips } = connected;
         let ClassifiedServices { announced, without_endpoints, not_announced, .. } = classified;
         dsr::planning::replace_services(&mut self.dsr, services, announced, rules, state, config);
@@ -239,7 +238,7 @@ impl ServiceParts {
         egress::planning::replace_services(
             &mut self.egress,
             &changed,
-            &features.egress,
+            &all.features.egress,
             state,
             config,
         );

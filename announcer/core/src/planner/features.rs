@@ -70,7 +70,7 @@ pub enum FeatureEvent {
 
 /// The state of each feature.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Features {
+pub(super) struct Features {
     pub(super) names: ServiceNames,
     pub(super) dhcp: DhcpServices,
     pub(super) port_mappings: Outcomes,

@@ -16,15 +16,13 @@ mod sharing;
 mod subnet_choice;
 pub mod unannounced;
 
-use crate::model::config::Config;
 use crate::model::eligible_service::{Contribution, EligibleService, ProbedBy};
-use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::admission::router_anycast;
 use crate::planner::admission::{HostAddresses, admitted_vips};
-use crate::planner::state::PlannerState;
+use crate::planner::state::Inputs;
 use candidates::CandidateFinder;
 use sharing::Requester;
 use std::collections::BTreeMap;
@@ -68,12 +66,10 @@ impl<'a> ClassifiedServices<'a> {
 /// Sorts `services`, which are in the order of their keys. Others must not have an address or name in common with them.
 pub(super) fn classify_services<'a>(
     services: impl Iterator<Item = &'a Service>,
-    resolver: &InterfaceResolver<'_>,
-    all: &'a PlannerState,
-    config: &Config,
+    inputs: &Inputs<'a>,
 ) -> ClassifiedServices<'a> {
+    let Inputs { all, state, config, .. } = inputs;
     let (mut classified, mut requesters) = (ClassifiedServices::default(), Vec::new());
-    let state = &all.common;
     let host = HostAddresses::new(state, config);
     let mut admitted = Vec::new();
     for service in services {
@@ -104,9 +100,9 @@ pub(super) fn classify_services<'a>(
             .push((requester.service, NotAnnouncedReason::AddressTaken(problem)));
         false
     });
-    let mut finder = CandidateFinder::new(resolver, state, config);
-    let mut subnets = SubnetChooser::new(&mut finder, resolver, state, config);
-    let placements = sharing::placements(&requesters, &mut subnets, resolver, config);
+    let mut finder = CandidateFinder::new(inputs);
+    let mut subnets = SubnetChooser::new(&mut finder, inputs);
+    let placements = sharing::placements(&requesters, &mut subnets, inputs);
     for (Requester { service, vips, nodes, .. }, placement) in
         requesters.into_iter().zip(placements)
     {
@@ -145,10 +141,10 @@ pub(super) fn classify_services<'a>(
     }
     candidates::set_candidates(&mut classified.announced, &mut finder);
     classified.without_common_node =
-        shared_routes::set_common_nodes(&mut classified.announced, resolver, state, config);
+        shared_routes::set_common_nodes(&mut classified.announced, inputs);
     candidates::restrict_routes(&mut classified.announced);
     proxy_wait::set_waiting_vips(&mut classified.announced, state, config);
-    unannounced::set_unconfirmed_vips(&mut classified, resolver, all, config);
+    unannounced::set_unconfirmed_vips(&mut classified, inputs);
     classified
 }
 

@@ -13,15 +13,13 @@ pub(super) mod subnet_warnings;
 pub mod warning_schedule;
 pub(super) mod withheld;
 
-use crate::model::config::Config;
 use crate::model::eligible_service::{EligibleService, GroupKey, ProbedBy};
-use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning, without_remedy};
 use crate::planner::placement::ClassifiedServices;
 use crate::planner::placement::candidates::no_candidate_reason;
 use crate::planner::placement::groups::owns_default_group;
 use crate::planner::placement::unannounced::{ProbeRule, occupied_routed_vip};
-use crate::planner::state::PlannerState;
+use crate::planner::state::Inputs;
 use judgement::Reporter::{DefaultGroupOwner, Nobody, ThisNode};
 use judgement::{Judgement, ServiceProblem, Urgency, Verdict};
 use std::collections::BTreeMap;
@@ -32,9 +30,7 @@ use types::ready::{Ready, occupied_cause};
 /// Judges the `classified` Services, which have their groups and the contributions of features.
 pub(super) struct ProblemFinder<'a> {
     pub(super) classified: &'a ClassifiedServices<'a>,
-    pub(super) resolver: &'a InterfaceResolver<'a>,
-    pub(super) all: &'a PlannerState,
-    pub(super) config: &'a Config,
+    pub(super) inputs: &'a Inputs<'a>,
     pub(super) owns_default_group: bool,
     pub(super) probe_rule: ProbeRule<'a>,
     ownerless_groups: BTreeMap<&'a GroupKey, String>,
@@ -42,25 +38,17 @@ pub(super) struct ProblemFinder<'a> {
 }
 
 impl<'a> ProblemFinder<'a> {
-    pub(super) fn new(
-        classified: &'a ClassifiedServices<'a>,
-        resolver: &'a InterfaceResolver<'a>,
-        all: &'a PlannerState,
-        config: &'a Config,
-    ) -> Self {
-        let (state, announced) = (&all.common, &classified.announced);
-        let owns_default_group = owns_default_group(resolver, state, config);
+    pub(super) fn new(classified: &'a ClassifiedServices<'a>, inputs: &'a Inputs<'a>) -> Self {
+        let owns_default_group = owns_default_group(inputs);
         let ownerless_groups =
-            ownerless::reasons_by_group(announced, owns_default_group, resolver, state, config);
+            ownerless::reasons_by_group(&classified.announced, owns_default_group, inputs);
         Self {
             classified,
-            resolver,
-            all,
-            config,
+            inputs,
             owns_default_group,
-            probe_rule: ProbeRule::new(classified, resolver, all, config),
+            probe_rule: ProbeRule::new(classified, inputs),
             ownerless_groups,
-            missing_interface: ownerless::missing_default_interface(resolver, state, config),
+            missing_interface: ownerless::missing_default_interface(inputs),
         }
     }
 
@@ -70,7 +58,7 @@ impl<'a> ProblemFinder<'a> {
         service: &'a Service,
         admission: Result<&EligibleService<'_>, &NotAnnouncedReason>,
     ) -> Judgement<'a> {
-        let (all, config, owns_default_group) = (self.all, self.config, self.owns_default_group);
+        let (inputs, owns_default_group) = (self.inputs, self.owns_default_group);
         let mut problems = Vec::new();
         // This comes before all else, because the cloud provider replaces the address for it.
         if let Some(warning) = self.classified.partly_occupied.get(&service.key) {
@@ -88,30 +76,30 @@ impl<'a> ProblemFinder<'a> {
                 (self.true_condition(eligible), eligible.probed_by == ProbedBy::OtherSubnet)
             }
             Err(reason) => {
-                let problem = refusals::problem(service, reason, all, config);
+                let problem = refusals::problem(service, reason, inputs);
                 let typo = service_warnings::misspelt_annotation(service)
                     .filter(|_| problem.warning.is_some());
                 problems.push(problem);
                 problems.extend(typo.map(|it| ServiceProblem::warning(it, DefaultGroupOwner)));
                 let removal = Verdict { ready: None, urgency: Urgency::IfItLasts };
-                let is_left = refusals::leaves_condition(service, reason, &all.common, config);
+                let is_left = refusals::leaves_condition(service, reason, inputs);
                 (Some(removal), is_left || !owns_default_group)
             }
         };
         // The holder of a DHCP lease need not be the node that writes the condition.
-        if let Some(warning) = all.features.lease_warning(service) {
+        if let Some(warning) = inputs.all.features.lease_warning(service) {
             problems.push(ServiceProblem {
                 event_by: ThisNode,
                 ..ServiceProblem::warning(warning, Nobody)
             });
         }
-        let leaves_condition = leaves_condition || all.common.cluster.is_followed(service);
+        let leaves_condition = leaves_condition || inputs.state.cluster.is_followed(service);
         Judgement { service, problems, without_problems, leaves_condition, owns_default_group }
     }
 
     /// Adds new addresses that another host has. They come first, because the cloud provider replaces them.
     fn add_conflicts(&self, eligible: &EligibleService<'_>, problems: &mut Vec<ServiceProblem>) {
-        let (service, state) = (eligible.service, &self.all.common);
+        let (service, state) = (eligible.service, self.inputs.state);
         let conflict =
             |vip| ServiceProblem::dark(service_warnings::conflict(service, vip, state), ThisNode);
         if let Some(owned) = eligible.owned_group(state)
@@ -137,7 +125,7 @@ impl<'a> ProblemFinder<'a> {
 
     /// Adds what else keeps clients from a Service that has its addresses.
     fn add_obstacles(&self, eligible: &EligibleService<'_>, problems: &mut Vec<ServiceProblem>) {
-        let (service, state, config) = (eligible.service, &self.all.common, self.config);
+        let (service, Inputs { all, state, config, .. }) = (eligible.service, self.inputs);
         let dark = |why| ServiceProblem::dark(ServiceWarning::NotAnnounced(why), ThisNode);
         if let Some(why) = &self.missing_interface
             && ownerless::is_left_unexplained(eligible, why, config)
@@ -145,8 +133,7 @@ impl<'a> ProblemFinder<'a> {
             problems.push(dark(why.clone()));
         }
         if !eligible.has_endpoints() {
-            let problem =
-                refusals::problem(service, &NotAnnouncedReason::NoEndpoints, self.all, config);
+            let problem = refusals::problem(service, &NotAnnouncedReason::NoEndpoints, self.inputs);
             // The last owner says so when it removes its name.
             problems.push(ServiceProblem { urgency: Urgency::WithNextWrite, ..problem });
             return;
@@ -160,7 +147,7 @@ impl<'a> ProblemFinder<'a> {
             return;
         }
         problems.extend(service_warnings::missing_pod_on_owner(eligible, state).map(dark));
-        let route = self.all.features.bgp_sessions.missing_route(eligible, state, config);
+        let route = all.features.bgp_sessions.missing_route(eligible, state, config);
         for warning in route.into_iter().chain(eligible.contribution.obstacle.clone()) {
             // Until the probes have ended, the condition may be right about a conflict.
             let waits = !eligible.unconfirmed_vips.is_empty() && !warning.is_delayed();
@@ -174,6 +161,7 @@ impl<'a> ProblemFinder<'a> {
 
     /// Adds what is certain without hearing any node.
     fn add_refusals(&self, eligible: &EligibleService<'_>, problems: &mut Vec<ServiceProblem>) {
+        let Inputs { state, config, resolver, .. } = self.inputs;
         let mut add = |cause, problem| problems.push(ServiceProblem::refusal(cause, problem));
         if let Some(pool) = &eligible.announcement().pool
             && !eligible.announcement().is_announced()
@@ -191,14 +179,14 @@ impl<'a> ProblemFinder<'a> {
                 NodeProblem::not_announced(occupied_cause(vip), remedy),
             );
         }
-        if let Some(why) = no_candidate_reason(eligible, |_| false, &self.all.common, self.config) {
+        if let Some(why) = no_candidate_reason(eligible, |_| false, state, config) {
             add(ServiceCause::NoCandidate, without_remedy(why));
         }
         let (choice, _) = &eligible.placement.group;
         // Without an owner it has no group that would need the interface.
         if eligible.has_owner()
-            && let Err(error) = self.resolver.interface(choice)
-            && self.resolver.is_expected_here(choice)
+            && let Err(error) = resolver.interface(choice)
+            && resolver.is_expected_here(choice)
         {
             add(ServiceCause::Interface, without_remedy(error.to_string()));
         }
@@ -206,8 +194,7 @@ impl<'a> ProblemFinder<'a> {
 
     /// Adds the problems with which the condition stays `True`.
     fn add_warnings(&self, eligible: &EligibleService<'_>, problems: &mut Vec<ServiceProblem>) {
-        let (service, all, config) = (eligible.service, self.all, self.config);
-        let state = &all.common;
+        let (service, Inputs { all, state, config, .. }) = (eligible.service, self.inputs);
         let here = |warning| ServiceProblem::warning(warning, ThisNode);
         let everywhere = |warning| ServiceProblem::warning(warning, DefaultGroupOwner);
         let is_owner = eligible.owned_group(state).is_some();
@@ -238,15 +225,14 @@ impl<'a> ProblemFinder<'a> {
 
     /// Returns why a Service that this node does not own seems to have no owner.
     pub(super) fn why_ownerless(&self, eligible: &EligibleService<'_>) -> Option<String> {
-        let state = &self.all.common;
-        ownerless::reason(eligible, self.owns_default_group, self.resolver, state, self.config)
+        ownerless::reason(eligible, self.owns_default_group, self.inputs)
             .or_else(|| self.ownerless_groups.get(&eligible.placement.group).cloned())
     }
 
     /// Returns whether this node is the owner of the Service, or stands in because it needs none.
     fn speaks_for(&self, eligible: &EligibleService<'_>) -> bool {
         if eligible.has_owner() {
-            return eligible.owned_group(&self.all.common).is_some();
+            return eligible.owned_group(self.inputs.state).is_some();
         }
         self.owns_default_group && eligible.has_endpoints()
     }
@@ -254,7 +240,7 @@ impl<'a> ProblemFinder<'a> {
     /// Returns the condition of a Service without problems, once its probes and its move have ended.
     fn true_condition(&self, eligible: &EligibleService<'_>) -> Option<Verdict> {
         let is_done = eligible.unconfirmed_vips.is_empty()
-            && (!eligible.has_owner() || eligible.is_fully_announced(&self.all.common));
+            && (!eligible.has_owner() || eligible.is_fully_announced(self.inputs.state));
         if !is_done || !self.speaks_for(eligible) {
             return None;
         }

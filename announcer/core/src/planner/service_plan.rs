@@ -1,26 +1,27 @@
 //! The part of the plan that follows from Services. It is kept between plans: Services without a common address do not
 //! influence each other, so a change costs as much as the Services that are connected with it, not all of them.
 
+use crate::bgp::pool_rules::unusable_peer_error;
 use crate::model::affected::Affected;
-use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
-use crate::model::interface_resolver::InterfaceResolver;
-use crate::model::problems::{Warnings, add_warning};
+use crate::model::problems::{NodeError, Warnings, add_warning};
 use crate::model::state::ownership::WantedProbes;
+use crate::model::tenants::TenantRules;
 use crate::model::traffic_rules::TrafficRules;
+use crate::planner::admission::vips_of_nodes;
 use crate::planner::feature_plans::ServiceParts;
-use crate::planner::placement::groups::ServiceGroups;
-use crate::planner::placement::{ClassifiedServices, classify_services};
-use crate::planner::plan::StatusUpdate;
+use crate::planner::placement::groups::{PlannedGroups, ServiceGroups};
+use crate::planner::placement::{ClassifiedServices, classify_services, proxy_wait};
+use crate::planner::plan::{Plan, StatusUpdate};
 use crate::planner::problems::ProblemFinder;
 use crate::planner::problems::service_report::service_report;
 use crate::planner::problems::withheld::{self, Withheld};
 use crate::planner::routes::RoutedVips;
-use crate::planner::routes::traffic_rules::traffic_rules;
-use crate::planner::state::PlannerState;
-use crate::planner::writes;
+use crate::planner::routes::traffic_rules::{set_uplinks, traffic_rules};
+use crate::planner::state::{Inputs, PlannerState};
 use crate::planner::writes::node_labels::{self, ServiceLabel};
 use crate::planner::writes::ready_schedule::ReadySchedule;
+use crate::planner::writes::{self, leftovers};
 use crate::status::ServiceReport;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,20 +35,20 @@ pub(super) struct ServicePlan {
     /// What has changed since.
     affected: Affected,
     pub(super) groups: ServiceGroups,
-    pub(super) traffic_rules: Arc<TrafficRules>,
-    pub(super) labels: BTreeMap<ServiceKey, ServiceLabel>,
-    pub(super) routed_vips: RoutedVips,
-    pub(super) status_updates: BTreeMap<ServiceKey, StatusUpdate>,
+    traffic_rules: Arc<TrafficRules>,
+    labels: BTreeMap<ServiceKey, ServiceLabel>,
+    routed_vips: RoutedVips,
+    status_updates: BTreeMap<ServiceKey, StatusUpdate>,
     pub(super) ready: ReadySchedule,
-    pub(super) probes: WantedProbes,
-    pub(super) occupied_vips: Arc<BTreeSet<Vip>>,
+    probes: WantedProbes,
+    occupied_vips: Arc<BTreeSet<Vip>>,
     pub(super) owns_default_group: bool,
     /// Services that this process has written its node to, and that have left its groups since the last plan.
     pub(super) no_longer_owned: Vec<ServiceKey>,
     /// Services whose status this node keeps empty.
     pub(super) refused: BTreeSet<ServiceKey>,
-    pub(super) withheld: BTreeMap<ServiceKey, Withheld>,
-    pub(super) warnings: Arc<Warnings>,
+    withheld: BTreeMap<ServiceKey, Withheld>,
+    warnings: Arc<Warnings>,
     pub(super) features: ServiceParts,
     addresses: AddressIndex,
 }
@@ -65,14 +66,15 @@ impl ServicePlan {
     }
 
     /// Plans the Services again that events have affected, and those that have an address in common with them.
-    pub(super) fn update(&mut self, all: &PlannerState, config: &Config) {
-        let cluster = &all.common.cluster;
+    pub(super) fn update(&mut self, inputs: &Inputs<'_>) {
+        let Inputs { all, state, .. } = inputs;
+        let cluster = &state.cluster;
         match std::mem::replace(&mut self.affected, Affected::Nothing) {
             Affected::Some { services, vips } if !services.is_empty() || !vips.is_empty() => {
                 let connected = self.addresses.update(services, &vips, all);
                 let services = connected.services.iter().filter_map(|key| cluster.service(key));
                 let ready_before = self.ready.split_off(&connected.services);
-                self.replace(&connected, services, &ready_before, all, config);
+                self.replace(&connected, services, &ready_before, inputs);
             }
             Affected::Nothing | Affected::Some { .. } => {}
             Affected::Everything => {
@@ -86,11 +88,45 @@ impl ServicePlan {
                     &ConnectedServices::default(),
                     cluster.services(),
                     &ready_before,
-                    all,
-                    config,
+                    inputs,
                 );
             }
         }
+    }
+
+    /// Adds all that follows from Services to `plan`, and returns their VIP groups.
+    pub(super) fn add_to(&mut self, plan: &mut Plan, inputs: &Inputs<'_>) -> PlannedGroups {
+        let Inputs { all, state, config, .. } = inputs;
+        if state.cluster.is_unknown_node(&config.node) && !state.shutting_down {
+            plan.node_errors.insert(NodeError::NodeUnknown(config.node.clone()));
+        }
+        if let (TenantRules::WithoutPools, Some(key)) =
+            (&state.cluster.tenant_rules, &config.tenant_pools)
+        {
+            plan.node_errors.insert(NodeError::TenantPoolsMissing(key.clone()));
+        }
+        plan.node_errors.extend(vips_of_nodes::node_errors(state, config));
+        let vip_groups = self.groups.to_planned_groups(inputs);
+        set_uplinks(&mut self.traffic_rules, &vip_groups, plan, inputs);
+        plan.traffic_rules = Arc::clone(&self.traffic_rules);
+        plan.label_changes =
+            node_labels::label_changes(&self.labels, state, config, &mut plan.node_errors);
+        self.routed_vips.add_to(plan, state, config);
+        plan.status_updates = self.status_updates.clone();
+        if self.owns_default_group && config.update_status && !state.shutting_down {
+            plan.status_updates.extend(leftovers::updates_of_other_types(all));
+        }
+        plan.follows_control_plane_lease =
+            self.owns_default_group && config.control_plane_sharing.is_some();
+        plan.probes = self.probes.clone();
+        plan.occupied_vips = Arc::clone(&self.occupied_vips);
+        plan.endpoint_checks = proxy_wait::plan_checks(state, config);
+        plan.warnings = Arc::clone(&self.warnings);
+        plan.withheld_vips = withheld::first_vips(&self.withheld);
+        plan.node_errors.extend(withheld::node_error(&self.withheld));
+        let vips = || self.vips().map(|(vip, _)| vip);
+        plan.node_errors.extend(unusable_peer_error(vips, state, config));
+        vip_groups
     }
 
     /// Replaces what is known of `connected` by the plan for `services`, which are those of them that still exist.
@@ -99,26 +135,18 @@ impl ServicePlan {
         connected: &ConnectedServices,
         services: impl Iterator<Item = &'a Service>,
         ready_before: &ReadySchedule,
-        all: &'a PlannerState,
-        config: &Config,
+        inputs: &Inputs<'a>,
     ) {
-        let state = &all.common;
-        let resolver = InterfaceResolver::new(state, config);
-        let mut classified = classify_services(services, &resolver, all, config);
+        let Inputs { state, config, .. } = inputs;
+        let mut classified = classify_services(services, inputs);
         let announced = &mut classified.announced;
-        self.groups.update(&connected.services, announced, &resolver, state, config);
+        self.groups.update(&connected.services, announced, inputs);
         let unowned = announced.iter().filter(|eligible| eligible.owned_group(state).is_none());
         let unowned = unowned.map(|eligible| &eligible.service.key);
         self.no_longer_owned
             .extend(unowned.filter(|key| state.cluster.written_host_epoch(key).is_some()).cloned());
-        let mut traffic_rules = traffic_rules(&classified, state, config);
-        self.features.replace(
-            connected,
-            &classified,
-            &mut traffic_rules,
-            (state, &all.features),
-            config,
-        );
+        let mut traffic_rules = traffic_rules(&classified, inputs);
+        self.features.replace(connected, &classified, &mut traffic_rules, inputs);
         let announced = &classified.announced;
         if connected.vips.is_empty()
             || !self.traffic_rules.is_same_for(&connected.vips, &traffic_rules)
@@ -128,21 +156,21 @@ impl ServicePlan {
         self.routed_vips.replace(&connected.vips, announced, state, config);
         let occupied = occupied_vips(announced);
         if self.occupied_vips.intersection(&connected.vips).ne(&occupied) {
-            let all = Arc::make_mut(&mut self.occupied_vips);
-            all.retain(|vip| !connected.vips.contains(vip));
-            all.extend(occupied);
+            let known = Arc::make_mut(&mut self.occupied_vips);
+            known.retain(|vip| !connected.vips.contains(vip));
+            known.extend(occupied);
         }
         let labels = node_labels::service_labels(announced, state, config);
         replace(&mut self.labels, &connected.services, labels);
-        replace(&mut self.withheld, &connected.services, withheld::find(&classified, all, config));
+        replace(&mut self.withheld, &connected.services, withheld::find(&classified, inputs));
         let mut status_updates = BTreeMap::new();
         let (mut probes, mut warnings) = Default::default();
         for key in &connected.services {
             self.refused.remove(key);
         }
         if !state.shutting_down {
-            self.add_contributions(&mut classified, all, config);
-            let finder = ProblemFinder::new(&classified, &resolver, all, config);
+            self.add_contributions(&mut classified, inputs);
+            let finder = ProblemFinder::new(&classified, inputs);
             let owns_default_group = finder.owns_default_group;
             self.owns_default_group = owns_default_group;
             if config.update_status {
@@ -173,29 +201,23 @@ impl ServicePlan {
         }
     }
 
-    fn add_contributions(
-        &self,
-        classified: &mut ClassifiedServices<'_>,
-        all: &PlannerState,
-        config: &Config,
-    ) {
+    fn add_contributions(&self, classified: &mut ClassifiedServices<'_>, inputs: &Inputs<'_>) {
         let (parts, rules) = (&self.features, &self.traffic_rules);
         for eligible in classified.announced.iter_mut().chain(&mut classified.without_endpoints) {
             eligible.contribution =
-                all.features.contribution(eligible, parts, rules, &all.common, config);
+                inputs.all.features.contribution(eligible, parts, rules, inputs);
         }
     }
 
     /// Judges all Services anew, so that the report is never older than the state, and no plan has to keep its texts.
-    pub(super) fn report(&self, all: &PlannerState, config: &Config) -> ServiceReport {
-        let (state, is_synced) = (&all.common, all.common.is_synced());
-        let resolver = InterfaceResolver::new(state, config);
-        let services = state.cluster.services().filter(|_| is_synced);
-        let mut classified = classify_services(services, &resolver, all, config);
+    pub(super) fn report(&self, inputs: &Inputs<'_>) -> ServiceReport {
+        let is_synced = inputs.state.is_synced();
+        let services = inputs.state.cluster.services().filter(|_| is_synced);
+        let mut classified = classify_services(services, inputs);
         let announced = &mut classified.announced;
-        ServiceGroups::default().update(&BTreeSet::new(), announced, &resolver, state, config);
-        self.add_contributions(&mut classified, all, config);
-        service_report(classified, &resolver, all, config)
+        ServiceGroups::default().update(&BTreeSet::new(), announced, inputs);
+        self.add_contributions(&mut classified, inputs);
+        service_report(classified, inputs)
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::model::affected::Affected;
 use crate::model::config::{Config, ControlPlaneConfig};
 use crate::model::host_network::{HostNetwork, NetworkEvent};
+use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::peer_vip::HealthByPeerVip;
 use crate::model::state::State;
 use crate::model::state::cluster::{Cluster, ClusterEvent};
@@ -220,6 +221,22 @@ impl PlannerState {
             }
         }
         by_vip
+    }
+}
+
+/// What every stage reads.
+pub(crate) struct Inputs<'a> {
+    pub(super) all: &'a PlannerState,
+    /// The part of `all` that most rules need.
+    pub(super) state: &'a State,
+    pub(super) config: &'a Config,
+    pub(super) resolver: InterfaceResolver<'a>,
+}
+
+impl<'a> Inputs<'a> {
+    pub(super) fn new(all: &'a PlannerState, config: &'a Config) -> Self {
+        let state = &all.common;
+        Self { all, state, config, resolver: InterfaceResolver::new(state, config) }
     }
 }
 

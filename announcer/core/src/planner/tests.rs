@@ -23,6 +23,7 @@ use super::*;
 use crate::model::hello::{Epoch, GroupId, GroupName};
 use crate::model::host_network::NetworkEvent;
 use crate::model::interface::InterfaceName;
+use crate::model::problems::NodeError;
 use crate::model::proxy_readiness::ProxyHealth;
 use crate::model::state::health::HealthEvent;
 use crate::model::vip_groups::{EligibleNodes, VipGroup};
@@ -30,6 +31,7 @@ use crate::planner::state::Event;
 use crate::planner::state::tests::generators::{events, start};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 use types::address::Vip;
 use types::kubernetes::{
@@ -52,7 +54,7 @@ fn state_after(events: Vec<Event>) -> PlannerState {
 }
 
 fn report_of(state: &PlannerState, config: &Config) -> ServiceReport {
-    ServicePlan::default().report(state, config)
+    ServicePlan::default().report(&Inputs::new(state, config))
 }
 
 /// Returns a slice with one endpoint of `service`.

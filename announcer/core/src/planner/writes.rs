@@ -21,6 +21,7 @@ use crate::planner::placement::unannounced::{
 use crate::planner::plan::{StatusUpdate, VipHost};
 use crate::planner::problems::ProblemFinder;
 use crate::planner::problems::disputed;
+use crate::planner::state::Inputs;
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::{Ingress, NodeName, Service, ServiceKey};
@@ -30,11 +31,11 @@ use types::status_conditions::{PoolRecord, StatusConditions};
 pub(super) fn status_updates(
     finder: &ProblemFinder<'_>,
 ) -> (BTreeMap<ServiceKey, StatusUpdate>, WantedProbes) {
-    let &ProblemFinder { classified, resolver, all, config, owns_default_group, .. } = finder;
-    let (state, rule) = (&all.common, &finder.probe_rule);
+    let &ProblemFinder { classified, inputs, owns_default_group, .. } = finder;
+    let (Inputs { state, config, .. }, rule) = (inputs, &finder.probe_rule);
     let (mut updates, mut probes) = (BTreeMap::new(), WantedProbes::new());
     for eligible in &classified.announced {
-        probes.extend(disputed::wanted_probes(eligible, resolver, state));
+        probes.extend(disputed::wanted_probes(eligible, inputs));
     }
     let after_probes = |eligible: &EligibleService<'_>, probes: &mut WantedProbes| {
         update_after_probes(eligible, probes, rule, state)
@@ -84,7 +85,7 @@ pub(super) fn status_updates(
     }
     leftovers::add_removals(&mut updates, finder);
     outside_pools::add_conditions(&mut updates, finder);
-    used_by_nodes::add_conditions(&mut updates, classified, state, config);
+    used_by_nodes::add_conditions(&mut updates, classified, inputs);
     updates.retain(|key, _| {
         state.cluster.service(key).is_none_or(|it| !state.cluster.is_followed(it))
     });

@@ -4,10 +4,11 @@ use crate::model::announcement::Announcement;
 use crate::model::candidates::Candidates;
 use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
-use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
+use crate::model::interface_resolver::InterfaceChoice;
 use crate::model::state::State;
 use crate::model::subnets::SubnetScope;
 use crate::model::vip_groups::EligibleNodes;
+use crate::planner::state::Inputs;
 use ipnet::IpNet;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,18 +21,12 @@ type PoolAndSubnet = (Option<String>, Option<(IpNet, SubnetScope)>);
 /// Finds candidates once for each pool and subnet, because that takes a look at all nodes.
 pub(crate) struct CandidateFinder<'a> {
     known: BTreeMap<PoolAndSubnet, Arc<Candidates>>,
-    resolver: &'a InterfaceResolver<'a>,
-    state: &'a State,
-    config: &'a Config,
+    inputs: &'a Inputs<'a>,
 }
 
 impl<'a> CandidateFinder<'a> {
-    pub(crate) const fn new(
-        resolver: &'a InterfaceResolver<'a>,
-        state: &'a State,
-        config: &'a Config,
-    ) -> Self {
-        Self { known: BTreeMap::new(), resolver, state, config }
+    pub(crate) const fn new(inputs: &'a Inputs<'a>) -> Self {
+        Self { known: BTreeMap::new(), inputs }
     }
 
     /// Returns the candidates for addresses with this `announcement` and `choice`.
@@ -40,12 +35,13 @@ impl<'a> CandidateFinder<'a> {
         announcement: &Announcement,
         choice: &InterfaceChoice,
     ) -> Arc<Candidates> {
+        let Inputs { state, config, resolver, .. } = self.inputs;
         let pool = announcement.pool.as_ref().map(|pool| pool.name.clone());
         let subnet = choice.required_subnet();
         let key = (pool, subnet.map(|(subnet, scope)| (subnet, scope.clone())));
         let candidates = self.known.entry(key).or_insert_with(|| {
-            let interface = self.resolver.interface(choice).ok().map(|interface| &interface.name);
-            Arc::new(Candidates::new(announcement, subnet, interface, self.state, self.config))
+            let interface = resolver.interface(choice).ok().map(|interface| &interface.name);
+            Arc::new(Candidates::new(announcement, subnet, interface, state, config))
         });
         Arc::clone(candidates)
     }

@@ -4,14 +4,13 @@
 use crate::model::config::{Config, ControlPlaneAddress, ControlPlaneConfig};
 use crate::model::hello::{GroupId, GroupName};
 use crate::model::interface::{HostAddress, InterfaceName};
-use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::peer_vip::{PeerVip, PeerVipState};
 use crate::model::problems::NodeError;
 use crate::model::state::State;
 use crate::model::state::health::{Need, ServerHealth};
 use crate::model::vip_groups::{EligibleNodes, VipGroup};
-use crate::planner::features::Features;
 use crate::planner::placement::groups::PlannedGroups;
+use crate::planner::state::Inputs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::address::Vip;
@@ -83,15 +82,10 @@ fn peer_vip_state(vip: &PeerVip, state: &State, config: &Config) -> PeerVipState
 }
 
 /// Adds the groups that have an address.
-pub(crate) fn add_vip_groups(
-    vip_groups: &mut PlannedGroups,
-    features: &Features,
-    state: &State,
-    config: &Config,
-) {
-    for group in configured_groups(state, config) {
+pub(crate) fn add_vip_groups(vip_groups: &mut PlannedGroups, inputs: &Inputs<'_>) {
+    for group in configured_groups(inputs.state, inputs.config) {
         vip_groups.candidate_for.entry(Role::ControlPlane).or_insert_with(|| group.name.clone());
-        add_vip_group(vip_groups, group, features, state, config);
+        add_vip_group(vip_groups, group, inputs);
     }
 }
 
@@ -107,12 +101,10 @@ fn dns_names(config: &Config) -> String {
 fn add_vip_group(
     vip_groups: &mut PlannedGroups,
     configured: ConfiguredGroup<'_>,
-    features: &Features,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) {
     let Some(addresses) = configured.addresses else { return };
-    let resolver = InterfaceResolver::new(state, config);
+    let Inputs { all, state, config, resolver } = inputs;
     if config.arp
         && configured.peer_vip.is_none()
         && let Ok(interface) = resolver.control_plane_interface(configured.interface)
@@ -134,7 +126,7 @@ fn add_vip_group(
         if own_addresses.is_empty() {
             vip_groups.node_errors.insert(NodeError::NoControlPlaneAddress(dns_names(config)));
         }
-        if !features.leases_control_plane_address() {
+        if !all.features.leases_control_plane_address() {
             return;
         }
     }
@@ -150,7 +142,7 @@ fn add_vip_group(
     }
     let Some(interface) = vip_groups.record_interface(interface) else { return };
     if config.arp && configured.peer_vip.is_some() {
-        let error = |vip: &Vip| wrong_interface(*vip, &interface, &resolver, state);
+        let error = |vip: &Vip| wrong_interface(*vip, &interface, inputs);
         vip_groups.node_errors.extend(vips.iter().filter_map(error));
     }
     // If this node cannot serve the routed address, it lists no node as eligible. So it gives the address up
@@ -187,12 +179,8 @@ fn foreign_address(vip: Vip, interface: &InterfaceName, state: &State) -> Option
 }
 
 /// Returns the problem of a `vip` that is announced on `interface`, if only another interface has its subnet.
-fn wrong_interface(
-    vip: Vip,
-    interface: &InterfaceName,
-    resolver: &InterfaceResolver<'_>,
-    state: &State,
-) -> Option<NodeError> {
+fn wrong_interface(vip: Vip, interface: &InterfaceName, inputs: &Inputs<'_>) -> Option<NodeError> {
+    let Inputs { state, resolver, .. } = inputs;
     let other = resolver.interface_of_subnet(vip).filter(|other| other.name != *interface)?;
     let is_on_link = state.network.on_link(interface, vip.ip()).is_some();
     (!is_on_link).then(|| NodeError::VipOfOtherInterface {

@@ -14,6 +14,7 @@ use crate::model::problems::NodeError;
 use crate::model::state::State;
 use crate::model::vip_groups::{EligibleNodes, VipGroup, VipGroups};
 use crate::planner::placement::eligible_nodes;
+use crate::planner::state::Inputs;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -82,13 +83,8 @@ impl PlannedGroups {
 
     /// Adds the group whose owner holds the DHCP leases without an address on the interface `name`: the owner of the default group
     /// may lack it.
-    pub(crate) fn add_for_dhcp(
-        &mut self,
-        name: &str,
-        resolver: &InterfaceResolver<'_>,
-        state: &State,
-        config: &Config,
-    ) -> HolderGroup {
+    pub(crate) fn add_for_dhcp(&mut self, name: &str, inputs: &Inputs<'_>) -> HolderGroup {
+        let Inputs { state, config, resolver, .. } = inputs;
         let announcement = Announcement::by_settings(config);
         let choice = resolver.requested_interface(&announcement, Some(name), &[]);
         if choice == InterfaceChoice::Default || !announcement.has_owner() {
@@ -117,23 +113,17 @@ impl PlannedGroups {
 
 /// Returns the group of all Services without a group of their own, if it has a usable interface. It exists even when
 /// empty: its owner writes the statuses that no other owner writes.
-pub(crate) fn default_group(
-    resolver: &InterfaceResolver<'_>,
-    state: &State,
-    config: &Config,
-) -> Option<(InterfaceName, GroupId)> {
+pub(crate) fn default_group(inputs: &Inputs<'_>) -> Option<(InterfaceName, GroupId)> {
+    let Inputs { state, config, resolver, .. } = inputs;
     let interface = resolver.interface(&InterfaceChoice::Default).ok()?;
     Some((interface.name.clone(), PlacedGroup::default_group(state, config).id))
 }
 
 /// Returns whether this node owns that group.
-pub(crate) fn owns_default_group(
-    resolver: &InterfaceResolver<'_>,
-    state: &State,
-    config: &Config,
-) -> bool {
-    let group = default_group(resolver, state, config);
-    group.is_some_and(|(interface, id)| state.ownership.owned_group(&interface, id).is_some())
+pub(crate) fn owns_default_group(inputs: &Inputs<'_>) -> bool {
+    let group = default_group(inputs);
+    group
+        .is_some_and(|(interface, id)| inputs.state.ownership.owned_group(&interface, id).is_some())
 }
 
 pub(super) fn default_group_key(config: &Config) -> GroupKey {
@@ -186,10 +176,9 @@ impl ServiceGroups {
         &mut self,
         services: &BTreeSet<ServiceKey>,
         announced: &mut [EligibleService<'_>],
-        resolver: &InterfaceResolver<'_>,
-        state: &State,
-        config: &Config,
+        inputs: &Inputs<'_>,
     ) {
+        let Inputs { state, config, resolver, .. } = inputs;
         let default_group = Arc::new(PlacedGroup::default_group(state, config));
         // It exists without Services, too: its owner writes the statuses that no other owner writes.
         if self.by_choice.is_empty() {
@@ -330,8 +319,8 @@ impl ServiceGroups {
     }
 
     /// Returns all groups that have a usable interface.
-    pub(crate) fn to_planned_groups(&self, state: &State, config: &Config) -> PlannedGroups {
-        let resolver = InterfaceResolver::new(state, config);
+    pub(crate) fn to_planned_groups(&self, inputs: &Inputs<'_>) -> PlannedGroups {
+        let Inputs { state, config, resolver, .. } = inputs;
         let mut planned = PlannedGroups::default();
         let default_group = PlacedGroup::default_group(state, config);
         planned.candidate_for.insert(Role::Services, default_group.name);

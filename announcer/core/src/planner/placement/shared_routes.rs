@@ -1,12 +1,10 @@
 //! Routes to an address of several Services, where no owner is elected. Routers do not look at ports, and kube-proxy drops
 //! traffic to a Service of policy Local on a node without its pods. So only nodes that serve all of them get a route.
 
-use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
-use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::ServiceWarning;
-use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
+use crate::planner::state::Inputs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::address::Vip;
@@ -25,14 +23,12 @@ struct LocalServices<'a> {
 /// Sets [`EligibleService::common_nodes`]. Returns warnings for the addresses that have no such node.
 pub(super) fn set_common_nodes<'a>(
     announced: &mut [EligibleService<'a>],
-    resolver: &InterfaceResolver<'_>,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> BTreeMap<&'a ServiceKey, Vec<ServiceWarning>> {
     let mut warnings: BTreeMap<_, Vec<_>> = BTreeMap::new();
     let mut common_nodes = BTreeMap::new();
     for (vip, local) in local_services_by_vip(announced) {
-        if local.nodes.keys().any(|node| may_run_announcer(node, resolver, state, config)) {
+        if local.nodes.keys().any(|node| may_run_announcer(node, inputs)) {
             common_nodes.insert(vip, Arc::new(EligibleNodes::Only(Arc::new(local.nodes))));
         } else {
             // Routes that work for some connections are better than none, so each Service keeps its own.
@@ -101,12 +97,8 @@ fn deciding_vips(eligible: &EligibleService<'_>) -> Vec<Vip> {
 }
 
 /// Returns `false` if the node `name` is known to have no kube-vip: its hellos would arrive, and none ever has, or none for long.
-pub(crate) fn may_run_announcer(
-    name: &NodeName,
-    resolver: &InterfaceResolver<'_>,
-    state: &State,
-    config: &Config,
-) -> bool {
+pub(crate) fn may_run_announcer(name: &NodeName, inputs: &Inputs<'_>) -> bool {
+    let Inputs { state, config, resolver, .. } = inputs;
     if state.cluster.departed_nodes.contains(name) {
         return false;
     }

@@ -4,12 +4,11 @@
 use crate::model::announcement::Announcement;
 use crate::model::config::{Config, OwnershipMode};
 use crate::model::eligible_service::{GroupIdentity, GroupKey, Placement};
-use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::admission::control_plane_services::is_control_plane_address;
 use crate::planner::placement::groups::{default_group_key, requested_lease};
 use crate::planner::placement::subnet_choice::{SubnetChooser, SubnetRequest};
-use crate::planner::state::PlannerState;
+use crate::planner::state::{Inputs, PlannerState};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -325,16 +324,15 @@ struct Sharing<'a, 'b> {
 pub(super) fn placements(
     requesters: &[Requester<'_>],
     subnets: &mut SubnetChooser<'_, '_>,
-    resolver: &InterfaceResolver<'_>,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> Vec<Result<Placement, NodeProblem>> {
     let mut sharing = Sharing::new(requesters);
     let units = sharing.units(requesters);
-    let mut groups = sharing.groups_by_unit(&units, subnets, config);
+    let mut groups = sharing.groups_by_unit(&units, subnets, inputs.config);
     sharing.follow_hosts(&units, &mut groups);
     requesters
         .iter()
-        .map(|requester| sharing.placement(requester, &units, &groups, resolver, config))
+        .map(|requester| sharing.placement(requester, &units, &groups, inputs))
         .collect()
 }
 
@@ -477,13 +475,12 @@ impl<'a, 'b> Sharing<'a, 'b> {
         requester: &Requester<'a>,
         units: &Units<'a, 'b>,
         groups: &BTreeMap<&'a ServiceKey, UnitGroup>,
-        resolver: &InterfaceResolver<'_>,
-        config: &Config,
+        inputs: &Inputs<'_>,
     ) -> Result<Placement, NodeProblem> {
         let unit_key = self.unit_of.root(requester.key());
         let group = groups.get(unit_key).cloned().unwrap_or_else(|| UnitGroup {
-            key: default_group_key(config),
-            announcement: Announcement::by_settings(config),
+            key: default_group_key(inputs.config),
+            announcement: Announcement::by_settings(inputs.config),
         });
 
         let mut of_other_namespaces = Vec::new();
@@ -507,7 +504,7 @@ impl<'a, 'b> Sharing<'a, 'b> {
 
         let mut ignored = None;
         if let Some((vip, first)) = self.vips_others_had_first(requester).next()
-            && let Some(annotation) = ignored_annotation(requester, &group, resolver, config)
+            && let Some(annotation) = ignored_annotation(requester, &group, inputs)
         {
             ignored = Some(format!(
                 "{annotation}: Service {} had {vip} first, and decides where it is announced",
@@ -564,9 +561,9 @@ fn named_group(service: &Service, config: &Config) -> Option<GroupIdentity> {
 fn ignored_annotation(
     requester: &Requester<'_>,
     group: &UnitGroup,
-    resolver: &InterfaceResolver<'_>,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> Option<&'static str> {
+    let Inputs { config, resolver, .. } = inputs;
     let (interface, identity) = &group.key;
     let requested = resolver.requested_interface(
         &group.announcement,

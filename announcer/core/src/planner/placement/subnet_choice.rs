@@ -7,11 +7,10 @@
 
 use crate::model::announcement::Announcement;
 use crate::model::candidates::is_neighbor;
-use crate::model::config::Config;
-use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
-use crate::model::state::State;
+use crate::model::interface_resolver::InterfaceChoice;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::placement::candidates::CandidateFinder;
+use crate::planner::state::Inputs;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::kubernetes::{NodeHealth, NodeName, Role};
@@ -79,25 +78,21 @@ impl Rating {
 /// Makes the choice for the Services of one plan.
 pub(super) struct SubnetChooser<'a, 'f> {
     candidates: &'f mut CandidateFinder<'a>,
-    resolver: &'a InterfaceResolver<'a>,
-    state: &'a State,
-    config: &'a Config,
+    inputs: &'a Inputs<'a>,
 }
 
 impl<'a, 'f> SubnetChooser<'a, 'f> {
     pub(super) const fn new(
         candidates: &'f mut CandidateFinder<'a>,
-        resolver: &'a InterfaceResolver<'a>,
-        state: &'a State,
-        config: &'a Config,
+        inputs: &'a Inputs<'a>,
     ) -> Self {
-        Self { candidates, resolver, state, config }
+        Self { candidates, inputs }
     }
 
     /// Returns the selection for the group of `request`.
     pub(super) fn choose(&mut self, request: &SubnetRequest<'_>) -> InterfaceChoice {
         let SubnetRequest { announcement, interface, leader_vips, .. } = *request;
-        let first = self.resolver.choice_for_group(announcement, interface, leader_vips);
+        let first = self.inputs.resolver.choice_for_group(announcement, interface, leader_vips);
         let services = local_services(request);
         if services.is_empty() {
             return first;
@@ -136,13 +131,19 @@ impl<'a, 'f> SubnetChooser<'a, 'f> {
         let Some((first_subnet, scope)) = first.required_subnet() else { return Vec::new() };
         let mut subnets = BTreeMap::new();
         for vip in request.members.iter().flat_map(|(vips, _)| *vips) {
-            if let Some(subnet) = self.state.cluster.subnets.smallest_subnet(*vip, scope) {
+            if let Some(subnet) = self.inputs.state.cluster.subnets.smallest_subnet(*vip, scope) {
                 subnets.entry(subnet).or_insert(*vip);
             }
         }
         subnets.remove(&first_subnet);
         let choice = |(subnet, vip)| {
-            self.resolver.choice_in_subnet(announcement, interface, vip, subnet, scope.clone())
+            self.inputs.resolver.choice_in_subnet(
+                announcement,
+                interface,
+                vip,
+                subnet,
+                scope.clone(),
+            )
         };
         subnets.into_iter().map(choice).collect()
     }
@@ -159,15 +160,16 @@ impl<'a, 'f> SubnetChooser<'a, 'f> {
         if !candidates.need_subnet() {
             return Rating::WORST;
         }
-        let interface = self.resolver.interface(choice).ok().map(|interface| &interface.name);
+        let interface =
+            self.inputs.resolver.interface(choice).ok().map(|interface| &interface.name);
         let mut rating = Rating::WORST;
         for node in nodes_with_pods(services).into_iter().filter(|node| candidates.contains(node)) {
             let serves_all = services.iter().all(|service| service.is_served_on(node));
             let served = if serves_all { Served::All } else { Served::Some };
             rating.by_any_node = rating.by_any_node.max(served);
-            let has_fallen_silent = *node != self.config.node
-                && !self.state.cluster.is_heard(node)
-                && is_neighbor(node, interface, self.state);
+            let has_fallen_silent = *node != self.inputs.config.node
+                && !self.inputs.state.cluster.is_heard(node)
+                && is_neighbor(node, interface, self.inputs.state);
             if !has_fallen_silent {
                 rating.by_running_nodes = rating.by_running_nodes.max(served);
             }

@@ -13,7 +13,7 @@ use crate::model::state::ownership::{AnswerChecks, WantedProbe, WantedProbes};
 use crate::model::subnets::{Probers, SubnetScope};
 use crate::planner::features::Features;
 use crate::planner::placement::ClassifiedServices;
-use crate::planner::state::PlannerState;
+use crate::planner::state::{Inputs, PlannerState};
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use types::address::{Family, Vip};
@@ -26,17 +26,12 @@ const fn needs_probes(announcement: &Announcement) -> bool {
 
 /// Sets [`EligibleService::unconfirmed_vips`] and [`EligibleService::probed_by`]. Nodes that do not probe learn from the status that
 /// an address is free.
-pub(super) fn set_unconfirmed_vips(
-    classified: &mut ClassifiedServices<'_>,
-    resolver: &InterfaceResolver<'_>,
-    all: &PlannerState,
-    config: &Config,
-) {
+pub(super) fn set_unconfirmed_vips(classified: &mut ClassifiedServices<'_>, inputs: &Inputs<'_>) {
     // Without the status, nothing shows that a Service has had the address for years.
-    if !config.update_status {
+    if !inputs.config.update_status {
         return;
     }
-    let rule = ProbeRule::new(classified, resolver, all, config);
+    let rule = ProbeRule::new(classified, inputs);
     for eligible in &mut classified.announced {
         if eligible.announcement().is_routed_without_probe() {
             eligible.unconfirmed_vips = rule.unconfirmed_vips(eligible);
@@ -91,13 +86,8 @@ pub(crate) struct ProbeRule<'a> {
 }
 
 impl<'a> ProbeRule<'a> {
-    pub(crate) fn new(
-        classified: &ClassifiedServices<'_>,
-        resolver: &'a InterfaceResolver<'a>,
-        all: &'a PlannerState,
-        config: &'a Config,
-    ) -> Self {
-        let PlannerState { common: state, features, .. } = all;
+    pub(crate) fn new(classified: &ClassifiedServices<'_>, inputs: &'a Inputs<'a>) -> Self {
+        let Inputs { all, state, config, resolver } = inputs;
         let reported = classified.admitted().flat_map(|eligible| {
             eligible.vips().filter(|vip| eligible.service.has_in_status(*vip))
         });
@@ -105,7 +95,7 @@ impl<'a> ProbeRule<'a> {
             reported: reported.collect(),
             resolver,
             state,
-            features,
+            features: &all.features,
             this_node: &config.node,
             has_owner_per_segment: config.hellos && Announcement::by_settings(config).layer2,
         }

@@ -2,10 +2,10 @@
 //! whether that host is still there, and warns for as long as it is.
 
 use crate::model::eligible_service::EligibleService;
-use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::ServiceWarning;
 use crate::model::state::State;
 use crate::model::state::ownership::{AnswerChecks, WantedProbe, WantedProbes};
+use crate::planner::state::Inputs;
 use types::address::Vip;
 use types::kubernetes::Service;
 use types::ready::Ready;
@@ -31,11 +31,8 @@ fn is_reported(service: &Service) -> bool {
     matches!(service.ready(), Some(Ready::WithWarning(problem)) if problem.is(Reason::AddressConflict))
 }
 
-pub(crate) fn wanted_probes(
-    eligible: &EligibleService<'_>,
-    resolver: &InterfaceResolver<'_>,
-    state: &State,
-) -> WantedProbes {
+pub(crate) fn wanted_probes(eligible: &EligibleService<'_>, inputs: &Inputs<'_>) -> WantedProbes {
+    let Inputs { state, resolver, .. } = inputs;
     let with_interface = |vip| {
         let interface = resolver.interface(&eligible.placement.group.0).ok()?.clone();
         Some((vip, WantedProbe { interface, checks: AnswerChecks::default() }))

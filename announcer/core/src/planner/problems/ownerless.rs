@@ -3,10 +3,11 @@
 
 use crate::model::config::Config;
 use crate::model::eligible_service::{EligibleService, GroupIdentity, GroupKey};
-use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver, describe_interface};
+use crate::model::interface_resolver::{InterfaceChoice, describe_interface};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::placement::candidates::no_candidate_reason;
+use crate::planner::state::Inputs;
 use std::collections::{BTreeMap, BTreeSet};
 use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};
 use types::kubernetes::{NodeHealth, NodeName};
@@ -20,16 +21,14 @@ const MAX_REPORTING_NODES: usize = 10;
 pub(super) fn reasons_by_group<'a>(
     announced: &'a [EligibleService<'_>],
     owns_default_group: bool,
-    resolver: &InterfaceResolver<'_>,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> BTreeMap<&'a GroupKey, String> {
     let mut reasons = BTreeMap::new();
     for eligible in announced {
-        if !needs_other_owner(eligible, state) || required_nodes(eligible).is_none() {
+        if !needs_other_owner(eligible, inputs.state) || required_nodes(eligible).is_none() {
             continue;
         }
-        if let Some(reason) = reason(eligible, owns_default_group, resolver, state, config) {
+        if let Some(reason) = reason(eligible, owns_default_group, inputs) {
             let text = format!("it moves with Service {}: {reason}", eligible.service.key);
             reasons.insert(&eligible.placement.group, text);
         }
@@ -42,14 +41,13 @@ pub(super) fn reasons_by_group<'a>(
 pub(crate) fn reason(
     eligible: &EligibleService<'_>,
     owns_default_group: bool,
-    resolver: &InterfaceResolver<'_>,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> Option<String> {
+    let Inputs { state, config, .. } = inputs;
     if !eligible.announcement().is_announced() {
         return None;
     }
-    let is_absent = |node: &NodeName| has_no_process(node, eligible, resolver, state, config);
+    let is_absent = |node: &NodeName| has_no_process(node, eligible, inputs);
     if owns_default_group
         && let Some(reason) = no_candidate_reason(eligible, is_absent, state, config)
     {
@@ -57,7 +55,7 @@ pub(crate) fn reason(
     }
     if owns_default_group
         && let Some(nodes) = required_nodes(eligible)
-        && nodes.keys().all(|node| has_no_process(node, eligible, resolver, state, config))
+        && nodes.keys().all(|node| has_no_process(node, eligible, inputs))
     {
         return Some(pods_without_process_message(nodes, config));
     }
@@ -65,9 +63,7 @@ pub(crate) fn reason(
     let recorded = eligible.service.options.vip_host.clone().map(NodeName);
     // An owner would have written its name to the Service.
     let is_unrecorded = owns_default_group
-        && recorded
-            .as_ref()
-            .is_none_or(|node| has_no_process(node, eligible, resolver, state, config));
+        && recorded.as_ref().is_none_or(|node| has_no_process(node, eligible, inputs));
     let (_, identity) = &eligible.placement.group;
 
     if let Some(message) = missing_interface_message(eligible) {
@@ -119,17 +115,16 @@ pub(super) fn has_no_candidate(
 /// [`reason`], it leaves out what also holds during a failover.
 pub(crate) fn groups_without_candidate<'a>(
     announced: &'a [EligibleService<'_>],
-    resolver: &InterfaceResolver<'_>,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> BTreeSet<&'a GroupKey> {
+    let Inputs { state, config, .. } = inputs;
     let mut groups = BTreeSet::new();
     for eligible in announced.iter().filter(|eligible| needs_other_owner(eligible, state)) {
         let is_absent = |node: &NodeName| {
             if eligible.service.options.vip_host.as_ref() == Some(&node.0) {
                 return *node != config.node && has_stopped(node, state);
             }
-            has_no_process(node, eligible, resolver, state, config)
+            has_no_process(node, eligible, inputs)
         };
         if has_no_candidate(eligible, is_absent, state, config) {
             groups.insert(&eligible.placement.group);
@@ -152,11 +147,8 @@ pub(crate) fn has_stopped(name: &NodeName, state: &State) -> bool {
 }
 
 /// Returns what this node says if it lacks the interface for Services. No node owns the default group if all do.
-pub(super) fn missing_default_interface(
-    resolver: &InterfaceResolver<'_>,
-    state: &State,
-    config: &Config,
-) -> Option<String> {
+pub(super) fn missing_default_interface(inputs: &Inputs<'_>) -> Option<String> {
+    let Inputs { state, config, resolver, .. } = inputs;
     let error = resolver.interface(&InterfaceChoice::Default).err()?;
     let mut first_nodes = state.cluster.nodes().take(MAX_REPORTING_NODES);
     // Without the status, nothing shows whether another node announces a Service.
@@ -222,13 +214,8 @@ fn records_owner(eligible: &EligibleService<'_>, config: &Config) -> bool {
 }
 
 /// Returns whether the node `name` seems to have no process that announces the Service.
-fn has_no_process(
-    name: &NodeName,
-    eligible: &EligibleService<'_>,
-    resolver: &InterfaceResolver<'_>,
-    state: &State,
-    config: &Config,
-) -> bool {
+fn has_no_process(name: &NodeName, eligible: &EligibleService<'_>, inputs: &Inputs<'_>) -> bool {
+    let Inputs { state, config, resolver, .. } = inputs;
     if *name == config.node || state.cluster.is_heard(name) {
         return false;
     }

@@ -1,14 +1,12 @@
 //! The problem of a Service that has no address, or may not have it.
 
-use crate::model::config::Config;
 use crate::model::problems::{NotAnnouncedReason as Cause, ServiceWarning};
-use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::placement::eligible_nodes;
 use crate::planner::placement::unannounced::is_prober_for;
 use crate::planner::problems::judgement::{Reporter, ServiceProblem};
 use crate::planner::problems::ownerless::has_stopped;
-use crate::planner::state::PlannerState;
+use crate::planner::state::Inputs;
 use types::annotations::LOADBALANCER_IPS;
 use types::kubernetes::{NodeName, Service};
 use types::message_formats::NO_ADDRESS_PREFIX;
@@ -16,17 +14,13 @@ use types::ready::Ready;
 use types::reason::Reason;
 
 /// Returns the problem of `service`, which is not announced for `reason`.
-pub(super) fn problem(
-    service: &Service,
-    reason: &Cause,
-    all: &PlannerState,
-    config: &Config,
-) -> ServiceProblem {
+pub(super) fn problem(service: &Service, reason: &Cause, inputs: &Inputs<'_>) -> ServiceProblem {
+    let Inputs { all, state, config, .. } = inputs;
     let refusal = ServiceProblem::refusal(reason.label(), reason.problem(service, &config.class));
-    let Some(warning) = warning(service, reason, &all.common, config) else { return refusal };
+    let Some(warning) = warning(service, reason, inputs) else { return refusal };
     // Only this node may know that the address has another purpose on this host. Other nodes leave the
     // Service to the nodes of its pods or to the prober, so this node has to warn if it is one of those.
-    let has_pod_here = || matches!(eligible_nodes(service, &all.common), Some(EligibleNodes::Only(nodes)) if nodes.contains_key(&config.node));
+    let has_pod_here = || matches!(eligible_nodes(service, state), Some(EligibleNodes::Only(nodes)) if nodes.contains_key(&config.node));
     let is_left_here = matches!(reason, Cause::HostAddress(_))
         && (has_pod_here() || is_prober_for(service, all, config));
     let reporter = if is_left_here { Reporter::ThisNode } else { Reporter::DefaultGroupOwner };
@@ -34,12 +28,8 @@ pub(super) fn problem(
 }
 
 /// Returns whether another node or program knows better what the condition of `service` has to say.
-pub(super) fn leaves_condition(
-    service: &Service,
-    reason: &Cause,
-    state: &State,
-    config: &Config,
-) -> bool {
+pub(super) fn leaves_condition(service: &Service, reason: &Cause, inputs: &Inputs<'_>) -> bool {
+    let Inputs { state, config, .. } = inputs;
     match reason {
         // Another installation of kube-vip may serve that class.
         Cause::ForeignClass | Cause::NodeAddresses | Cause::Deleting => true,
@@ -53,12 +43,8 @@ pub(super) fn leaves_condition(
     }
 }
 
-fn warning(
-    service: &Service,
-    reason: &Cause,
-    state: &State,
-    config: &Config,
-) -> Option<ServiceWarning> {
+fn warning(service: &Service, reason: &Cause, inputs: &Inputs<'_>) -> Option<ServiceWarning> {
+    let Inputs { state, config, .. } = inputs;
     let detail = || reason.problem(service, &config.class).to_string();
     Some(match reason {
         Cause::Ignored | Cause::ForeignClass | Cause::NodeAddresses | Cause::Deleting => {

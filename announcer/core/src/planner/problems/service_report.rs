@@ -1,8 +1,6 @@
 //! Which Services are announced, and why the others are not. Computed when `kube-vip status` asks.
 
-use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
-use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::needs::assess;
 use crate::model::neighbors::remote_nodes;
 use crate::model::problems::{NodeError, without_remedy};
@@ -11,7 +9,7 @@ use crate::model::vip_groups::EligibleNodes;
 use crate::planner::placement::ClassifiedServices;
 use crate::planner::placement::candidates::{CandidateFinder, set_candidates};
 use crate::planner::problems::ProblemFinder;
-use crate::planner::state::PlannerState;
+use crate::planner::state::Inputs;
 use crate::status::ServiceReport;
 use crate::status::candidates::candidates_statuses;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,17 +21,12 @@ use types::node_status::{MAX_ROUTED_NODES, RoutedAddressStatus, RoutedNodeStatus
 /// Returns all Services of type LoadBalancer that the watch delivers.
 pub(crate) fn service_report(
     mut classified: ClassifiedServices<'_>,
-    resolver: &InterfaceResolver<'_>,
-    all: &PlannerState,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> ServiceReport {
-    let state = &all.common;
-    let reasons = not_announced(&ProblemFinder::new(&classified, resolver, all, config));
+    let Inputs { all, state, config, .. } = inputs;
+    let reasons = not_announced(&ProblemFinder::new(&classified, inputs));
     let routed = routed_addresses(&classified.announced, state);
-    set_candidates(
-        &mut classified.without_endpoints,
-        &mut CandidateFinder::new(resolver, state, config),
-    );
+    set_candidates(&mut classified.without_endpoints, &mut CandidateFinder::new(inputs));
     classified.announced.append(&mut classified.without_endpoints);
     let status = |service: &Service| {
         let reason = reasons.get(&service.key);
@@ -79,7 +72,7 @@ pub(crate) fn service_report(
 
 /// Returns the reason for each Service that is not announced.
 fn not_announced(finder: &ProblemFinder<'_>) -> BTreeMap<ServiceKey, (ServiceCause, NodeProblem)> {
-    let state = &finder.all.common;
+    let state = finder.inputs.state;
     let pending: Vec<_> = state.pending_lists().collect();
     if !pending.is_empty() {
         let why = format!("not known yet: waiting for the list of {}", pending.join(", "));

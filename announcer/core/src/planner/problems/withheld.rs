@@ -1,12 +1,11 @@
 //! Services that have addresses, and that the pools keep this node from announcing. They are in no
 //! election, so monitoring and readiness have to learn of them here.
 
-use crate::model::config::Config;
 use crate::model::problems::{NodeError, NotAnnouncedReason};
 use crate::planner::placement::ClassifiedServices;
 use crate::planner::plan::WithheldVips;
 use crate::planner::problems::ownerless::has_no_candidate;
-use crate::planner::state::PlannerState;
+use crate::planner::state::Inputs;
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::ServiceKey;
@@ -25,10 +24,9 @@ pub(crate) struct Withheld {
 /// Returns the withheld ones of the `classified` Services.
 pub(crate) fn find(
     classified: &ClassifiedServices<'_>,
-    all: &PlannerState,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> BTreeMap<ServiceKey, Withheld> {
-    let state = &all.common;
+    let Inputs { all, state, config, .. } = inputs;
     let mut withheld = BTreeMap::new();
     for (service, reason) in &classified.not_announced {
         let error = match reason {

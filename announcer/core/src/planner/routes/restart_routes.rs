@@ -2,24 +2,17 @@
 //! connections anew, and outside a ring that resets them.
 
 use crate::model::announcement::Announcement;
-use crate::model::config::Config;
-use crate::model::interface_resolver::InterfaceResolver;
 use crate::planner::placement::classify_services;
 use crate::planner::plan::{Plan, RestartRoutes};
-use crate::planner::state::PlannerState;
+use crate::planner::state::Inputs;
 use types::address::Vip;
 use types::kubernetes::{NodeHealth, Role};
 
 /// Returns the routes that stay for the last `plan` of a process, which advertises these `control_plane` addresses. It looks at all Services.
-pub(crate) fn find(
-    plan: &Plan,
-    control_plane: &[Vip],
-    all: &PlannerState,
-    config: &Config,
-) -> RestartRoutes {
+pub(crate) fn find(plan: &Plan, control_plane: &[Vip], inputs: &Inputs<'_>) -> RestartRoutes {
+    let Inputs { all, state, config, .. } = inputs;
     let mut kept = RestartRoutes::default();
     let Some(scope) = all.restart else { return kept };
-    let state = &all.common;
     // An owner, and an address on an interface, must stay only together with the route.
     let routers_keep_routes = all.features.bgp_sessions.all_keep_routes();
     let stays_whole = |announcement: &Announcement| {
@@ -35,8 +28,7 @@ pub(crate) fn find(
         return kept;
     }
     if config.services && !plan.incomplete {
-        let resolver = InterfaceResolver::new(state, config);
-        let classified = classify_services(state.cluster.services(), &resolver, all, config);
+        let classified = classify_services(state.cluster.services(), inputs);
         for eligible in classified.announced.iter().filter(|eligible| eligible.is_ecmp()) {
             let served = eligible.own_vips().filter(|vip| {
                 eligible.is_routed_here(*vip, state, config) && !eligible.should_drain(*vip, state)

@@ -2,21 +2,20 @@
 
 use crate::model::bgp_peer::PeerName;
 use crate::model::config::Config;
-use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::state::State;
 use crate::planner::placement::classify_services;
 use crate::planner::placement::shared_routes::may_run_announcer;
 use crate::planner::plan::Plan;
 use crate::planner::routes::sole_vips::is_served_by_any;
-use crate::planner::state::PlannerState;
+use crate::planner::state::Inputs;
 use crate::shutdown_resets::ShutdownResets;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use types::kubernetes::{NodeHealth, NodeName, ServiceKey};
 
 /// Returns them for the last `plan` of a process. It looks at all Services.
-pub(crate) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> ShutdownResets {
-    let state = &all.common;
+pub(crate) fn find(plan: &Plan, inputs: &Inputs<'_>) -> ShutdownResets {
+    let Inputs { all, state, config, .. } = inputs;
     let mut resets = ShutdownResets::default();
     if !all.is_node_stopping || !config.services || plan.incomplete {
         return resets;
@@ -25,9 +24,8 @@ pub(crate) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> Shutdown
     if state.cluster.is_unknown_node(&config.node) {
         return resets;
     }
-    let resolver = InterfaceResolver::new(state, config);
-    let others = working_nodes(&resolver, state, config);
-    for eligible in classify_services(state.cluster.services(), &resolver, all, config).announced {
+    let others = working_nodes(inputs);
+    for eligible in classify_services(state.cluster.services(), inputs).announced {
         let pods = remote_pods(&eligible.service.key, state, config);
         let has_other_candidate = (eligible.candidates.as_ref())
             .is_none_or(|candidates| is_served_by_any(&candidates.nodes, &others));
@@ -61,19 +59,14 @@ fn add_groups(resets: &mut ShutdownResets, plan: &Plan, config: &Config) {
 }
 
 /// Returns the other nodes that can take a client. A cordoned one counts, because it gets the addresses if no other is left.
-fn working_nodes<'a>(
-    resolver: &InterfaceResolver<'_>,
-    state: &'a State,
-    config: &Config,
-) -> BTreeSet<&'a NodeName> {
+fn working_nodes<'a>(inputs: &Inputs<'a>) -> BTreeSet<&'a NodeName> {
+    let Inputs { state, config, .. } = inputs;
     let cluster = &state.cluster;
     // Nodes may not be readable, or a Node may have been deleted.
     let mut nodes: BTreeSet<&NodeName> = cluster.once_heard_nodes().keys().collect();
     nodes.retain(|name| cluster.is_heard(name));
     for node in cluster.nodes() {
-        if node.health < NodeHealth::FAILING
-            && may_run_announcer(&node.name, resolver, state, config)
-        {
+        if node.health < NodeHealth::FAILING && may_run_announcer(&node.name, inputs) {
             nodes.insert(&node.name);
         }
     }

@@ -2,13 +2,11 @@
 //! kube-vip, so withdrawing their routes would only make each update an outage.
 
 use crate::model::announcement::Announcement;
-use crate::model::config::Config;
-use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::placement::classify_services;
 use crate::planner::placement::shared_routes::may_run_announcer;
 use crate::planner::plan::Plan;
-use crate::planner::state::PlannerState;
+use crate::planner::state::Inputs;
 use std::collections::BTreeSet;
 use types::address::Vip;
 use types::kubernetes::{NodeHealth, NodeName, Role};
@@ -16,8 +14,8 @@ use types::kubernetes::{NodeHealth, NodeName, Role};
 /// Returns these addresses. It looks at all Services, and is meant for the last plan of a process.
 ///
 /// The control-plane address is never among them: its API server is often stopped together with this process.
-pub(crate) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet<Vip> {
-    let state = &all.common;
+pub(crate) fn find(plan: &Plan, inputs: &Inputs<'_>) -> BTreeSet<Vip> {
+    let Inputs { state, config, .. } = inputs;
     let mut vips = BTreeSet::new();
     let has_routes = Announcement::all(state, config).iter().any(Announcement::has_routes);
     if !has_routes || !config.services || plan.incomplete {
@@ -26,7 +24,7 @@ pub(crate) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet
 
     // An owner hands over by hellos. Other nodes wait for the Lease, which is released after the routes are withdrawn.
     let mut others: BTreeSet<&NodeName> = state.cluster.once_heard_nodes().keys().collect();
-    others.retain(|name| can_replace_this_node(name, plan.health.services, all, config));
+    others.retain(|name| can_replace_this_node(name, plan.health.services, inputs));
     for (interface, groups) in &plan.vip_groups {
         let mut neighbors = others.clone();
         neighbors.retain(|name| state.cluster.was_heard_on(name, interface));
@@ -45,15 +43,14 @@ pub(crate) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet
     });
 
     // Without an election, nodes of other segments have their routes already.
-    let resolver = InterfaceResolver::new(state, config);
     for node in state.cluster.nodes() {
-        if can_replace_this_node(&node.name, plan.health.services, all, config)
-            && may_run_announcer(&node.name, &resolver, state, config)
+        if can_replace_this_node(&node.name, plan.health.services, inputs)
+            && may_run_announcer(&node.name, inputs)
         {
             others.insert(&node.name);
         }
     }
-    let classified = classify_services(state.cluster.services(), &resolver, all, config);
+    let classified = classify_services(state.cluster.services(), inputs);
     for eligible in classified.announced.iter().filter(|eligible| eligible.is_ecmp()) {
         for vip in eligible.own_vips() {
             let nodes = eligible.nodes_for(vip);
@@ -65,13 +62,8 @@ pub(crate) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet
     vips
 }
 
-fn can_replace_this_node(
-    name: &NodeName,
-    own_health: NodeHealth,
-    all: &PlannerState,
-    config: &Config,
-) -> bool {
-    let state = &all.common;
+fn can_replace_this_node(name: &NodeName, own_health: NodeHealth, inputs: &Inputs<'_>) -> bool {
+    let Inputs { all, state, config, .. } = inputs;
     if *name == config.node || all.features.bgp_sessions.is_missing_only_on(name) {
         return false;
     }

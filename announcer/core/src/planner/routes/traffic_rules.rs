@@ -1,11 +1,10 @@
 //! Packet filter and conntrack rules that Services request.
 
-use crate::model::config::Config;
-use crate::model::state::State;
 use crate::model::traffic_rules::TrafficRules;
 use crate::planner::placement::ClassifiedServices;
 use crate::planner::placement::groups::PlannedGroups;
 use crate::planner::plan::Plan;
+use crate::planner::state::Inputs;
 use crate::port_filter;
 use crate::port_filter::planning::Services;
 use std::collections::BTreeSet;
@@ -14,9 +13,9 @@ use std::sync::Arc;
 /// Returns the rules of the VIPs of the `classified` Services.
 pub(crate) fn traffic_rules(
     classified: &ClassifiedServices<'_>,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> TrafficRules {
+    let Inputs { state, config, .. } = inputs;
     let ClassifiedServices { announced, not_announced, .. } = classified;
     let services = Services {
         admitted: classified.admitted().collect(),
@@ -48,9 +47,9 @@ pub(crate) fn set_uplinks(
     rules: &mut Arc<TrafficRules>,
     groups: &PlannedGroups,
     plan: &Plan,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) {
+    let Inputs { state, config, .. } = inputs;
     let mut uplinks = BTreeSet::new();
     if !rules.restricted_ports.is_empty() {
         let with_vips = groups.by_interface.keys().chain(&config.services_interface);

@@ -1,5 +1,4 @@
-use super::*;
-use crate::model::config::{Aggregates, BgpConfig, OwnershipMode, RouteType, RoutingTable};
+use crate::model::config::{Aggregates, BgpConfig, Config, OwnershipMode, RouteType, RoutingTable};
 use crate::planner::state::tests::generators::{event, events};
 use crate::planner::tests::bgp::config_for_all_nodes;
 use crate::planner::tests::config;

@@ -7,7 +7,7 @@ use crate::model::state::State;
 use crate::planner::plan::{StatusUpdate, update_of};
 use crate::planner::problems::ProblemFinder;
 use crate::planner::problems::ownerless::{groups_without_candidate, has_stopped};
-use crate::planner::state::PlannerState;
+use crate::planner::state::{Inputs, PlannerState};
 use crate::planner::writes::{changed_conditions, empties_status};
 use std::collections::BTreeMap;
 use types::annotations::VIP_HOST;
@@ -18,7 +18,8 @@ pub(super) fn add_removals(
     updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
     finder: &ProblemFinder<'_>,
 ) {
-    let &ProblemFinder { classified, resolver, all, config, owns_default_group, .. } = finder;
+    let &ProblemFinder { classified, inputs, owns_default_group, .. } = finder;
+    let Inputs { all, state, config, .. } = inputs;
     let mut remove = |service: &Service, has_address: bool, is_announced: bool| {
         let mut outdated = AnnotationChanges::new();
         if owns_default_group {
@@ -27,7 +28,7 @@ pub(super) fn add_removals(
         // A node that runs removes its name itself, so two that know different endpoints do not undo each other's writes.
         let may_remove = |name: &String| {
             *name == config.node.0
-                || owns_default_group && !all.common.cluster.is_heard(&NodeName(name.clone()))
+                || owns_default_group && !state.cluster.is_heard(&NodeName(name.clone()))
         };
         if !is_announced && service.options.vip_host.as_ref().is_some_and(may_remove) {
             outdated.insert(VIP_HOST, None);
@@ -36,10 +37,9 @@ pub(super) fn add_removals(
             update_of(updates, service).annotations.extend(outdated);
         }
     };
-    let state = &all.common;
     let names_this_node =
         |service: &Service| service.options.vip_host.as_ref() == Some(&config.node.0);
-    let ownerless = groups_without_candidate(&classified.announced, resolver, state, config);
+    let ownerless = groups_without_candidate(&classified.announced, inputs);
     for eligible in &classified.announced {
         let service = eligible.service;
         let may_have_owner = if eligible.has_owner() {

@@ -5,11 +5,10 @@
 //! Nodes announce the address meanwhile: only the provider knows whether the Service is a copy.
 
 use crate::model::eligible_service::EligibleService;
-use crate::model::interface_resolver::InterfaceResolver;
 use crate::planner::plan::{StatusUpdate, update_of};
 use crate::planner::problems::ProblemFinder;
 use crate::planner::problems::subnet_warnings::vips_outside_subnets;
-use crate::planner::state::PlannerState;
+use crate::planner::state::Inputs;
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::{Ingress, Service, ServiceKey};
@@ -21,8 +20,8 @@ pub(super) fn add_conditions(
     updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
     finder: &ProblemFinder<'_>,
 ) {
-    let &ProblemFinder { classified, resolver, all, owns_default_group, .. } = finder;
-    let pools = all.common.cluster.pools.latest();
+    let &ProblemFinder { classified, inputs, owns_default_group, .. } = finder;
+    let pools = inputs.state.cluster.pools.latest();
     for (service, admission) in classified.all() {
         let eligible = admission.ok();
         let update = updates.get(&service.key);
@@ -33,7 +32,7 @@ pub(super) fn add_conditions(
         }
         let ingress = update.and_then(|update| update.ingress.as_ref()).unwrap_or(&service.ingress);
         let wanted = eligible
-            .and_then(|eligible| new_condition(eligible, ingress, resolver, all))
+            .and_then(|eligible| new_condition(eligible, ingress, inputs))
             .or_else(|| remaining_condition(service, ingress, pools));
         if wanted.as_ref() != service.outside_pools() {
             update_of(updates, service).conditions_mut(service).outside_pools =
@@ -46,10 +45,10 @@ pub(super) fn add_conditions(
 fn new_condition(
     eligible: &EligibleService<'_>,
     ingress: &[Ingress],
-    resolver: &InterfaceResolver<'_>,
-    all: &PlannerState,
+    inputs: &Inputs<'_>,
 ) -> Option<OutsidePools> {
-    let (service, pools) = (eligible.service, all.common.cluster.pools.latest());
+    let Inputs { all, state, resolver, .. } = inputs;
+    let (service, pools) = (eligible.service, state.cluster.pools.latest());
     let is_new = |vip: &Vip| is_listed(*vip, ingress) && !service.has_in_status(*vip);
     let mut vips: Vec<Vip> = eligible.vips().filter(is_new).collect();
     vips.retain(|vip| !pools.covers(*vip));

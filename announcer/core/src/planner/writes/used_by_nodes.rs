@@ -1,10 +1,10 @@
 //! The condition by which a node says that its kubelet has taken a VIP for its address (see `vips_of_nodes`).
 
-use crate::model::config::Config;
 use crate::model::state::State;
 use crate::planner::admission::vips_of_nodes::vips_of_this_node;
 use crate::planner::placement::ClassifiedServices;
 use crate::planner::plan::{StatusUpdate, update_of};
+use crate::planner::state::Inputs;
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::ServiceKey;
@@ -19,9 +19,9 @@ const MAX_ENTRIES: usize = 100;
 pub(super) fn add_conditions(
     updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
     classified: &ClassifiedServices<'_>,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) {
+    let Inputs { state, config, .. } = inputs;
     let vips = vips_of_this_node(state, config);
     for (service, admission) in classified.all() {
         let mut entries = service.used_by_nodes().to_vec();
