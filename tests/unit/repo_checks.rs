@@ -184,6 +184,35 @@ fn imports_point_from_the_planner_to_features_to_model_and_wire() -> Result<()> 
 }
 
 #[test]
+fn stage_of_the_planner_imports_only_earlier_ones() -> Result<()> {
+    let shared = ["features", "followed_classes", "plan", "state"];
+    let stages = ["admission", "placement", "routes", "problems", "writes"];
+    let folder = root().join("announcer/core/src/planner");
+    ensure!(stages.iter().all(|stage| folder.join(stage).is_dir()), "a stage has no folder");
+    let imports_later = |path: &Path, text: &str| {
+        let inside = path.strip_prefix(&folder).ok()?;
+        let module = Path::new(inside.iter().next()?).file_stem()?.to_str()?;
+        let earlier = match stages.iter().position(|stage| *stage == module) {
+            Some(position) => stages.get(..=position)?,
+            None if shared.contains(&module) => &[],
+            None => return None,
+        };
+        if inside.iter().any(|part| part == "tests" || part == "tests.rs") {
+            return None;
+        }
+        let product = text.split("#[cfg(test)]\nmod tests").next()?;
+        let mut used =
+            product.split("planner::").skip(1).filter_map(|rest| rest.split([':', ';']).next());
+        let later = used.find(|name| !shared.contains(name) && !earlier.contains(name));
+        later
+            .or(product.contains("use super::").then_some("super"))
+            .map(|name| format!("uses {name}"))
+    };
+    assert_eq!(offenders(&folder, imports_later)?, NONE);
+    Ok(())
+}
+
+#[test]
 fn controller_and_access_to_kernel_and_kubernetes_use_no_feature() -> Result<()> {
     let uses = uses_of_modules(&[root().join("announcer/src")])?;
     let rules = [

@@ -2,22 +2,40 @@
 //! complete sets, not commands: one that is repeated or lost changes nothing.
 //!
 //! ```text
-//!   Event -> PlannerState -> plan() -> delays and limits, which need memory -> Plan
+//!   Event -> state -> admission -> placement -> routes -> problems -> writes -> delays -> Plan
 //! ```
+//!
+//! A stage imports only earlier ones, and what they share.
 
-mod admission;
-mod feature_plans;
+// What the stages share.
 pub mod features;
 mod followed_classes;
-pub mod interface_inputs;
-pub mod placement;
 mod plan;
-pub mod problems;
-pub mod readiness;
-mod routes;
-mod service_plan;
 pub mod state;
+
+// 1. Which addresses and ports a Service may have.
+mod admission;
+
+// 2. Candidates, groups and interfaces.
+pub mod placement;
+
+// 3. Which routes and packet rules exist, and when they come and go.
+mod routes;
+
+// 4. What is wrong with a Service, for Events, the condition and `/status`.
+pub mod problems;
+
+// 5. Status, conditions and labels, and the limits on them.
 pub mod writes;
+
+// What calls the stages.
+mod delays;
+mod feature_plans;
+mod service_plan;
+
+// What reads a finished plan.
+pub mod interface_inputs;
+pub mod readiness;
 
 pub use plan::{
     EndpointChecks, LabelChanges, Plan, RestartRoutes, StatusUpdate, VipHost, WithheldVips,
@@ -31,20 +49,18 @@ use crate::model::bgp_peer::PeerConfig;
 use crate::model::config::{Config, RouterIdSource};
 use crate::model::needs::assess;
 use crate::model::reserved_addresses::ReservedAddressEvent;
+use crate::model::state::State;
 use crate::model::state::cluster::ClusterEvent;
 use crate::planner::admission::replaced::ReplacedServices;
 use crate::planner::admission::vips_of_nodes::AwaitedNodes;
-use crate::planner::feature_plans::KeptVips;
+use crate::planner::delays::Delays;
 use crate::planner::placement::departed_nodes::Departures;
 use crate::planner::placement::groups::PlannedGroups;
 use crate::planner::placement::{control_plane, proxy_wait};
-use crate::planner::routes::route_delay::FirstRouteDelay;
-use crate::planner::routes::route_withdrawal::{RouteDrain, StaleRouteHold};
 use crate::planner::routes::{restart_routes, shutdown_resets, sole_vips};
 use crate::planner::service_plan::ServicePlan;
 use crate::planner::state::{Event, Inputs, PlannerState};
 use crate::planner::writes::node_labels;
-use crate::planner::writes::status_limiter::{RemovalLimiter, RewriteLimiter, StatusLimiter};
 use crate::status::ServiceReport;
 use std::time::Duration;
 use types::state_machine::{StateMachine, Time};
@@ -64,13 +80,7 @@ pub struct Planner {
     plan_due_at: Option<Time>,
     /// BGP peers of the last plan.
     peers: Vec<PeerConfig>,
-    first_route_delay: FirstRouteDelay,
-    route_drain: RouteDrain,
-    stale_route_hold: StaleRouteHold,
-    status_limiter: StatusLimiter,
-    rewrite_limiter: RewriteLimiter,
-    removal_limiter: RemovalLimiter,
-    kept_vips: KeptVips,
+    delays: Delays,
     replaced: ReplacedServices,
     awaited_nodes: AwaitedNodes,
     departures: Departures,
@@ -86,13 +96,7 @@ impl Planner {
             service_plan: ServicePlan::default(),
             plan_due_at: None,
             peers: Vec::new(),
-            first_route_delay: FirstRouteDelay::default(),
-            route_drain: RouteDrain::default(),
-            stale_route_hold: StaleRouteHold::default(),
-            status_limiter: StatusLimiter::default(),
-            rewrite_limiter: RewriteLimiter::default(),
-            removal_limiter: RemovalLimiter::default(),
-            kept_vips: KeptVips::default(),
+            delays: Delays::default(),
             replaced: ReplacedServices::default(),
             awaited_nodes: AwaitedNodes::default(),
             departures: Departures::default(),
@@ -102,7 +106,7 @@ impl Planner {
     /// Announces the first routes to Services only when these have been known for `delay`.
     #[must_use]
     pub fn with_first_route_delay(self, delay: Option<Duration>) -> Self {
-        Self { first_route_delay: FirstRouteDelay::new(delay), ..self }
+        Self { delays: Delays::with_first_route_delay(delay), ..self }
     }
 
     /// Returns the state after all events so far.
@@ -177,10 +181,10 @@ impl StateMachine for Planner {
             Event::Cluster(ClusterEvent::VipHostWritten(..)) => None,
             Event::Cluster(ClusterEvent::ServiceUpdated(service))
                 if self.config.update_status
-                    && !self.kept_vips.awaits_next_owner(&service.key)
+                    && !self.delays.kept_vips.awaits_next_owner(&service.key)
                     && self.state.common.cluster.is_status_only_change(service) =>
             {
-                Some(REPORT_DELAY.max(self.status_limiter.burst_interval()))
+                Some(REPORT_DELAY.max(self.delays.status_limiter.burst_interval()))
             }
             Event::ControlPlaneConfigured(control_plane) => {
                 self.config.control_plane.clone_from(control_plane);
@@ -222,28 +226,14 @@ impl StateMachine for Planner {
             &self.state.common,
         );
         self.peers.clone_from(&plan.peers);
-        self.state
-            .common
-            .cluster
-            .forget_written_hosts(&std::mem::take(&mut self.service_plan.no_longer_owned));
-        self.state.common.ownership.forget_ended_conflicts(&plan.vip_groups);
+        let State { cluster, ownership, .. } = &mut self.state.common;
+        cluster.forget_written_hosts(&std::mem::take(&mut self.service_plan.no_longer_owned));
+        ownership.forget_ended_conflicts(&plan.vip_groups);
         // Before the limits: a condition must not be written without the addresses that it speaks of.
         self.service_plan.ready.add_due(&mut plan.status_updates, &self.state.common, now);
-        self.replaced.hold_back_removals(&mut plan.status_updates, &self.service_plan.refused, now);
-        self.removal_limiter.limit(&mut plan.status_updates, &self.service_plan.refused, now);
-        self.first_route_delay.hold_back(&mut plan, now);
-        self.route_drain.withdraw_drained(&mut plan, now);
-        plan.withdraw_stale_routes = self.stale_route_hold.may_withdraw_stale_routes(&plan, now);
-        let is_leased = |key: &_| self.state.features.has_dhcp_lease(key);
-        self.rewrite_limiter.limit(&mut plan.status_updates, is_leased, now);
-        self.status_limiter.limit(&mut plan.status_updates, now);
-        self.kept_vips.add_to(
-            &mut plan,
-            &self.state.features,
-            &self.state.common,
-            &self.config,
-            now,
-        );
+        let refused = &self.service_plan.refused;
+        self.replaced.hold_back_removals(&mut plan.status_updates, refused, now);
+        self.delays.apply(&mut plan, refused, &self.state, &self.config, now);
         vec![plan]
     }
 
@@ -251,14 +241,8 @@ impl StateMachine for Planner {
         let timeouts = [
             self.plan_due_at,
             self.departures.next_timeout(),
-            self.first_route_delay.next_timeout(),
-            self.route_drain.next_timeout(),
-            self.stale_route_hold.next_timeout(),
             self.service_plan.ready.next_timeout(),
-            self.status_limiter.next_timeout(),
-            self.rewrite_limiter.next_timeout(),
-            self.removal_limiter.next_timeout(),
-            self.kept_vips.next_timeout(),
+            self.delays.next_timeout(),
             self.replaced.next_timeout(),
             self.awaited_nodes.next_timeout(),
         ];

@@ -1,4 +1,4 @@
-//! Decides whether a Service may have what it requests, whatever other Services request.
+//! Stage 1: decides whether a Service may have what it requests, whatever other Services request.
 
 pub(super) mod control_plane_services;
 pub(super) mod replaced;

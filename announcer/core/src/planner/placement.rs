@@ -1,4 +1,4 @@
-//! Sorts Services by whether they are announced. Nodes with the same state get the same result. Services without a common
+//! Stage 2: sorts Services by whether and where they are announced. Nodes with the same state get the same result. Services without a common
 //! address or name do not influence each other.
 //!
 //! ```text

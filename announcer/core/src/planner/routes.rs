@@ -1,4 +1,4 @@
-//! VIPs that are reached by routes: those with a route in the kernel table, and those that need an interface for this. The
+//! Stage 3: VIPs that are reached by routes. These are those with a route in the kernel table, and those that need an interface for this. The
 //! control-plane addresses are configured on an interface first, while what serves them is healthy.
 
 pub(super) mod restart_routes;

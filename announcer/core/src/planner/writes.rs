@@ -1,4 +1,4 @@
-//! Status updates of Services. The owner of a Service writes its status; the owner of the default group writes that of
+//! Stage 5: status updates of Services. The owner of a Service writes its status; the owner of the default group writes that of
 //! Services without an owner. The prober of a subnet adds the new routed addresses that it has found to be free.
 
 pub(super) mod leftovers;
