@@ -30,7 +30,7 @@ const OPTIONS: ProbeOptions = ProbeOptions {
 };
 
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
-    let wanted_rx = daemon.watch_plan_part(|plan, _| plan.probes.clone());
+    let wanted_rx = daemon.watch_plan_part(|plan, _| plan.features.probes.clone());
     let driver = Driver {
         clock: context.clock,
         budget: context.arp_budget.clone(),

@@ -58,7 +58,7 @@ pub(crate) fn start(
         interfaces_rx: context.interfaces.subscribe(),
         ownership_rx: context.ownership.subscribe(),
         installed_rx: context.installed.subscribe(),
-        withheld_rx: daemon.watch_plan_part(|plan, _| plan.withheld_vips.clone()),
+        withheld_rx: daemon.watch_plan_part(|plan, _| plan.report.withheld_vips.clone()),
         routed_scope_rx: daemon
             .watch_plan_part(move |plan, state| RoutedScope::of_plan(plan, &state.common, &config)),
         cache: Mutex::default(),

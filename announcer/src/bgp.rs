@@ -140,13 +140,14 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
 
 /// Reads the passwords of the peers of the ConfigMap, and reports their problems.
 fn follow_named_peers(context: &Context, daemon: &mut Daemon) {
-    let names_rx = daemon.watch_plan_part(|plan, _| plan.named_peers.password_files.clone());
+    let names_rx =
+        daemon.watch_plan_part(|plan, _| plan.routing.named_peers.password_files.clone());
     daemon.spawn("BGP passwords", passwords::follow_files(names_rx, context.events_tx.clone()));
     let node = context.config.planner.node.clone();
     let recorder = context.recorder.clone();
     let mut reported: LogOnce<(String, String)> = LogOnce::new();
     daemon.add_plan_sink(move |plan, _| {
-        for (name, problem) in reported.update(plan.named_peers.problems.clone()) {
+        for (name, problem) in reported.update(plan.routing.named_peers.problems.clone()) {
             report_problem(&node, &recorder, name, problem);
         }
     });
@@ -168,18 +169,19 @@ pub struct Advertisements {
 impl Advertisements {
     fn of_plan(plan: &Plan) -> Self {
         let mut named_routes = BTreeMap::new();
-        for (peer, session) in &plan.named_peers.sessions {
+        for (peer, session) in &plan.routing.named_peers.sessions {
             named_routes.insert(peer.clone(), Arc::clone(&session.advertised.routes));
         }
         Self {
             peers: plan
+                .routing
                 .peers
                 .iter()
                 .map(|peer| (peer.name.clone(), Arc::new(peer.clone())))
                 .collect(),
             named_routes,
-            routes: Arc::clone(&plan.routes),
-            is_complete: plan.withdraw_stale_routes,
+            routes: Arc::clone(&plan.routing.routes),
+            is_complete: plan.routing.withdraw_stale_routes,
         }
     }
 

@@ -69,7 +69,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     if let Some(lease) = ControlPlaneLease::new(config)
         && config.control_plane_sharing.is_some()
     {
-        let is_needed_rx = daemon.watch_plan_part(|plan, _| plan.follows_control_plane_lease);
+        let is_needed_rx =
+            daemon.watch_plan_part(|plan, _| plan.features.follows_control_plane_lease);
         let reader = lease.follow(client.clone(), is_needed_rx, context.events_tx.clone());
         daemon.spawn("Lease of the control plane", reader);
     }
@@ -79,7 +80,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
             Event::Cluster(ClusterEvent::HeardNodesChanged(heard.interfaces_by_node.clone()))
         }),
     );
-    let labels_rx = daemon.watch_plan_part(|plan, _| plan.label_changes.clone());
+    let labels_rx = daemon.watch_plan_part(|plan, _| plan.writes.label_changes.clone());
     let labeler =
         run_node_labeler(client.clone(), context.recorder.clone(), config.node.clone(), labels_rx);
     daemon.spawn("Node labels", labeler);

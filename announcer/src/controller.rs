@@ -238,16 +238,18 @@ impl Controller {
 
     fn report_plan(&mut self, plan: Plan) {
         let patches: BTreeMap<_, _> = plan
+            .writes
             .status_updates
             .into_iter()
             .map(|(key, update)| (key, StatusPatch(update)))
             .collect();
-        self.warning_reporter
-            .update(self.clock.now(), plan.warnings, |service| patches.contains_key(service));
+        self.warning_reporter.update(self.clock.now(), plan.writes.warnings, |service| {
+            patches.contains_key(service)
+        });
         if let Some(status_patches) = &mut self.status_patches {
             status_patches.replace_all(patches);
         }
-        for node_error in self.node_errors.update(plan.node_errors) {
+        for node_error in self.node_errors.update(plan.report.node_errors) {
             tracing::error!(error = %node_error, "problem on this node");
             self.warning_reporter.report_node_error(&self.node, node_error);
         }

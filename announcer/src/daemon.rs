@@ -226,16 +226,12 @@ mod tests {
     #[test]
     fn part_of_the_plan_wakes_its_receiver_only_for_changes() {
         let (mut daemon, state) = (Daemon::default(), PlannerState::default());
-        let names_rx = daemon.watch_plan_part(|plan, _| plan.dns_names.clone());
+        let names_rx = daemon.watch_plan_part(|plan, _| plan.features.dns_names.clone());
         daemon.send_plan_to_sinks(&Plan { incomplete: true, ..Plan::default() }, &state);
         assert!(!names_rx.has_changed().unwrap());
-        daemon.send_plan_to_sinks(
-            &Plan {
-                dns_names: std::iter::once("a.example".to_owned()).collect(),
-                ..Plan::default()
-            },
-            &state,
-        );
+        let mut plan = Plan::default();
+        plan.features.dns_names = std::iter::once("a.example".to_owned()).collect();
+        daemon.send_plan_to_sinks(&plan, &state);
         assert!(names_rx.has_changed().unwrap());
     }
 }

@@ -43,7 +43,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
     let (instance, attempts) =
         (context.config.hello.sender.instance.clone(), context.config.planner.dhcp.attempts);
     let (network_rx, conflicts_rx) = (context.network.subscribe(), context.conflicts.subscribe());
-    let plan_rx = daemon.watch_plan_part(|plan, _| Arc::clone(&plan.dhcp));
+    let plan_rx = daemon.watch_plan_part(|plan, _| Arc::clone(&plan.features.dhcp));
     let ownership_rx = context.ownership.subscribe();
     let stop_rx = daemon.stop_signal(TASK);
     let (statuses_tx, statuses_rx) = watch::channel(LeaseStatuses::new());

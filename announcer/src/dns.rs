@@ -27,7 +27,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         );
     }
     if config.services {
-        let names_rx = daemon.watch_plan_part(|plan, _| plan.dns_names.clone());
+        let names_rx = daemon.watch_plan_part(|plan, _| plan.features.dns_names.clone());
         daemon.spawn(
             "Service names",
             resolve_service_names(config.dns_mode, names_rx, clock, SystemResolver, events_tx()),

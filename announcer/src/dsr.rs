@@ -76,10 +76,15 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let channels = Channels {
         answers_tx: context.answers.clone(),
         services_rx: daemon.watch_plan_part(move |plan, state| {
-            let answers = if has_hellos { plan.egress.answers() } else { AnswerPlans::new() };
+            let answers =
+                if has_hellos { plan.features.egress.answers() } else { AnswerPlans::new() };
             let is_complete = !plan.incomplete && state.common.network.is_synced();
             let kube_proxy = state.common.health.kube_proxy.into();
-            is_complete.then(|| Wanted { services: Arc::clone(&plan.dsr), answers, kube_proxy })
+            is_complete.then(|| Wanted {
+                services: Arc::clone(&plan.features.dsr),
+                answers,
+                kube_proxy,
+            })
         }),
         interfaces_rx: context.interfaces.subscribe(),
         rings: context.rings.clone(),

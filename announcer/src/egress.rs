@@ -51,7 +51,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let Some(connection) = context.cluster.as_ref().filter(|_| config.services) else { return };
     let plan_rx = daemon.watch_plan_part(|plan, state| {
         let is_complete = !plan.incomplete && state.common.network.is_synced();
-        (is_complete && !state.common.shutting_down).then(|| Arc::clone(&plan.egress))
+        (is_complete && !state.common.shutting_down).then(|| Arc::clone(&plan.features.egress))
     });
     let (objects_tx, objects_rx) = watch::channel(None);
     let reader = ObjectReader {

@@ -46,7 +46,7 @@ pub(crate) fn start(
     let watcher = Watcher {
         network_rx: context.network.subscribe(),
         attached_elsewhere_rx: daemon
-            .watch_plan_part(|plan, _| Arc::clone(&plan.attached_elsewhere)),
+            .watch_plan_part(|plan, _| Arc::clone(&plan.kernel.attached_elsewhere)),
         election_tx,
         local: None,
         stranded: BTreeSet::new(),

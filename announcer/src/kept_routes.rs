@@ -24,8 +24,9 @@ impl KeptRoutes {
     pub(crate) fn new(context: &Context, daemon: &mut Daemon) -> Self {
         Self {
             is_enabled: context.config.graceful_restart_time.is_some(),
-            sole_vips_rx: daemon.watch_plan_part(|plan, _| plan.sole_vips.clone()),
-            restart_routes_rx: daemon.watch_plan_part(|plan, _| plan.restart_routes.clone()),
+            sole_vips_rx: daemon.watch_plan_part(|plan, _| plan.routing.sole_vips.clone()),
+            restart_routes_rx: daemon
+                .watch_plan_part(|plan, _| plan.routing.restart_routes.clone()),
             ownership_rx: context.ownership.subscribe(),
         }
     }

@@ -45,8 +45,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     }
     let announced_rx = daemon.watch_plan_part(|plan, _| Announced {
         by_bgp: plan.bgp_routes().cloned().collect(),
-        in_table: plan.table_routes.iter().map(|route| route.vip.ip().into()).collect(),
-        peers: plan.peers.iter().map(|peer| peer.name.clone()).collect(),
+        in_table: plan.routing.table_routes.iter().map(|route| route.vip.ip().into()).collect(),
+        peers: plan.routing.peers.iter().map(|peer| peer.name.clone()).collect(),
     });
     let instance = context.config.hello.sender.instance.clone();
     let stop_rx = daemon.stop_signal(TASK);

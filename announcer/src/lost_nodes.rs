@@ -42,7 +42,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         if state.common.shutting_down {
             return LostNodesPlan::default();
         }
-        plan.lost_nodes.clone()
+        plan.features.lost_nodes.clone()
     });
     let (mark_tx, mark_rx) = watch::channel(Err(OffReason::NoProxy));
     if config.avoid_lost_nodes {

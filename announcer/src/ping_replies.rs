@@ -28,10 +28,12 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     }
     let node = context.config.planner.node.clone();
     let replies_rx = daemon.watch_plan_part(move |plan, state| {
-        (!plan.incomplete).then(|| PingReplies::new(&plan.ping_addresses, &node, &state.common))
+        (!plan.incomplete)
+            .then(|| PingReplies::new(&plan.features.ping_addresses, &node, &state.common))
     });
     let routes_stay_rx = daemon.watch_plan_part(|plan, _| {
-        !plan.sole_vips.is_empty() || plan.restart_routes != RestartRoutes::default()
+        !plan.routing.sole_vips.is_empty()
+            || plan.routing.restart_routes != RestartRoutes::default()
     });
     let instance = context.config.hello.sender.instance.clone();
     let stop_rx = daemon.stop_signal(TASK);

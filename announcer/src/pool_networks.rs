@@ -36,12 +36,9 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     if context.cluster.is_none() || !config.services {
         return;
     }
-    let mut plan_rx =
-        daemon.watch_plan_part(
-            |plan, _| {
-                if plan.incomplete { None } else { Some(plan.networks.clone()) }
-            },
-        );
+    let mut plan_rx = daemon.watch_plan_part(|plan, _| {
+        if plan.incomplete { None } else { Some(plan.features.networks.clone()) }
+    });
     let (problems_tx, problems_rx) = watch::channel(NetworkProblems::default());
     let reports = context.report_changes(problems_rx, problems_event);
     daemon.spawn("pool network reports", reports);

@@ -37,7 +37,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
              the annotation {FORWARD_UPNP}=true"
         );
     }
-    let planned_rx = daemon.watch_plan_part(|plan, _| Arc::clone(&plan.port_mappings));
+    let planned_rx = daemon.watch_plan_part(|plan, _| Arc::clone(&plan.features.port_mappings));
     daemon.spawn(
         "port mappings",
         run(context.clock, planned_rx, context.network.subscribe(), context.events_tx.clone()),

@@ -30,7 +30,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     });
     daemon.spawn("restarting owners", report_owners);
 
-    let checks_rx = daemon.watch_plan_part(|plan, _| plan.restart_checks.clone());
+    let checks_rx = daemon.watch_plan_part(|plan, _| plan.features.restart_checks.clone());
     let (unserved_tx, unserved_rx) = watch::channel(OwnersByGroup::new());
     daemon.spawn("restart check", run(context.clock, checks_rx, unserved_tx));
     let report_unserved = context.report_changes(unserved_rx, |unserved| {

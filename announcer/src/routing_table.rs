@@ -82,11 +82,11 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         let with_index = |route: &InterfaceVip| {
             Some((route.vip.ip().into(), state.common.network.interface(&route.interface)?.index))
         };
-        let prefixes = plan.table_routes.iter().filter_map(with_index).collect();
+        let prefixes = plan.routing.table_routes.iter().filter_map(with_index).collect();
         Arc::new(WantedRoutes {
             prefixes,
             sources: BTreeMap::new(),
-            complete: plan.withdraw_stale_routes,
+            complete: plan.routing.withdraw_stale_routes,
         })
     });
     let kept_routes = KeptRoutes::new(context, daemon);

@@ -56,7 +56,7 @@ pub(crate) fn start(
         signals::wait_for_shutdown(&mut signal_rx).await;
         Instant::now()
     });
-    let planned_rx = daemon.watch_plan_part(|plan, _| plan.shutdown_resets.clone());
+    let planned_rx = daemon.watch_plan_part(|plan, _| plan.features.shutdown_resets.clone());
     PendingResets { planned_rx, election_tx, signal }
 }
 

@@ -51,8 +51,9 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         write_errors: LogOnce::new(),
         lease_owner: context.lease_owner.clone(),
     };
-    let plan_rx = daemon
-        .watch_plan_part(move |plan, state| plan_subnets(&plan.vip_groups, &state.common, &config));
+    let plan_rx = daemon.watch_plan_part(move |plan, state| {
+        plan_subnets(&plan.election.vip_groups, &state.common, &config)
+    });
     // No watch runs yet, so the queue has room.
     let _ = context.events_tx.try_send(Event::Cluster(ClusterEvent::SubnetsAwaited));
     daemon.spawn("subnets", task.run(plan_rx));

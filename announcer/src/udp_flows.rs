@@ -25,7 +25,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     // Until the host is known a plan has no Services, and all would look new afterwards.
     let planned_rx = daemon.watch_plan_part(|plan, state| {
         let is_complete = !plan.incomplete && state.common.network.is_synced();
-        is_complete.then(|| Arc::clone(&plan.udp_addresses))
+        is_complete.then(|| Arc::clone(&plan.features.udp_addresses))
     });
     daemon.spawn_fallible("UDP flows", run(context.clock, planned_rx));
 }

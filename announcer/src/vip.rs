@@ -86,18 +86,19 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<In
         let still_routed_tx = context.still_routed.clone();
         daemon.add_plan_sink(move |plan, state| {
             let undecided =
-                state.common.control_plane.as_ref().filter(|_| !plan.withdraw_stale_routes);
+                state.common.control_plane.as_ref().filter(|_| !plan.routing.withdraw_stale_routes);
             send_if_changed(&still_routed_tx, undecided.cloned().unwrap_or_default());
         });
     }
     let inputs = VipManagerInputs {
         still_routed_rx: context.still_routed.subscribe(),
         ownership_rx: context.ownership.subscribe(),
-        port_rules_rx: daemon
-            .watch_plan_part(|plan, _| (!plan.incomplete).then(|| Arc::clone(&plan.traffic_rules))),
+        port_rules_rx: daemon.watch_plan_part(|plan, _| {
+            (!plan.incomplete).then(|| Arc::clone(&plan.kernel.traffic_rules))
+        }),
         // Before the routed VIPs, so that a kept address never looks like one of those.
         layer2_rx: daemon.watch_plan_part(|plan, _| layer2_plan(plan)),
-        routed_vips_rx: daemon.watch_plan_part(|plan, _| Arc::clone(&plan.routed_vips)),
+        routed_vips_rx: daemon.watch_plan_part(|plan, _| Arc::clone(&plan.kernel.routed_vips)),
         inherited_rx: context.inherited.subscribe(),
         control_plane_rx: context.control_plane.subscribe(),
         forwarding: tables,
@@ -124,9 +125,9 @@ async fn follow_fence_time(
 }
 
 fn layer2_plan(plan: &Plan) -> Layer2Plan {
-    let in_layer2 = plan.vip_groups.iter().filter(|(_, groups)| has_layer2_group(groups));
+    let in_layer2 = plan.election.vip_groups.iter().filter(|(_, groups)| has_layer2_group(groups));
     Layer2Plan {
         interfaces: in_layer2.map(|(interface, _)| interface.clone()).collect(),
-        kept_vips: plan.kept_vips.clone(),
+        kept_vips: plan.kernel.kept_vips.clone(),
     }
 }

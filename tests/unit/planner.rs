@@ -239,7 +239,7 @@ fn run(case: &Case) -> Result<()> {
 /// Services lack it; its cases are in announcer/core/src/planner/tests/ready.rs.
 fn without_ready(mut plan: Plan, planner: &Planner) -> Plan {
     let cluster = &planner.state().common.cluster;
-    plan.status_updates.retain(|key, update| {
+    plan.writes.status_updates.retain(|key, update| {
         let known = cluster.service(key).and_then(|service| service.conditions.as_deref());
         if let Some(conditions) =
             update.conditions.as_mut().filter(|conditions| conditions.ready.is_some())

@@ -147,9 +147,13 @@ fn started_planner(config: Config, services: u32) -> Result<(Planner, Plan)> {
     let start = cpu_time()?;
     let plan = planner.handle_timeout(Time::START).pop().context("no plan")?;
     println!("{:>10.1} µs {:>6} plans  all Services", (cpu_time()? - start).as_secs_f64() * 1e6, 1);
-    let vips =
-        plan.vip_groups.values().flat_map(|groups| groups.values()).map(|group| group.vips.len());
-    let announced = vips.sum::<usize>() + plan.routes.len();
+    let vips = plan
+        .election
+        .vip_groups
+        .values()
+        .flat_map(|groups| groups.values())
+        .map(|group| group.vips.len());
+    let announced = vips.sum::<usize>() + plan.routing.routes.len();
     ensure!(announced == usize::try_from(services)?, "not every Service is announced");
     Ok((planner, plan))
 }

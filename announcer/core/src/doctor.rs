@@ -335,7 +335,7 @@ pub fn diagnose_running(processes: &[RunningProcess]) -> Vec<Finding> {
 /// Returns the addresses that the plan announces on each interface by ARP and NDP.
 #[must_use]
 pub fn announced_vips(plan: &Plan) -> BTreeMap<&InterfaceName, BTreeSet<Vip>> {
-    let vips = plan.vip_groups.iter().map(|(interface, groups)| {
+    let vips = plan.election.vip_groups.iter().map(|(interface, groups)| {
         (interface, groups.values().flat_map(|group| group.l2_vips()).copied().collect())
     });
     vips.collect()

@@ -38,7 +38,8 @@ pub mod interface_inputs;
 pub mod readiness;
 
 pub use plan::{
-    EndpointChecks, LabelChanges, Plan, RestartRoutes, StatusUpdate, VipHost, WithheldVips,
+    ElectionPlan, EndpointChecks, FeaturePlans, KernelPlan, LabelChanges, Plan, ReportPlan,
+    RestartRoutes, RoutingPlan, StatusUpdate, VipHost, WithheldVips, WritePlan,
 };
 
 use crate::bgp::peers::keep_running_sessions;
@@ -121,7 +122,7 @@ impl Planner {
         self.service_plan.report(&Inputs::new(&self.state, &self.config))
     }
 
-    /// Returns the DNS names of Services to resolve, as [`Plan::dns_names`].
+    /// Returns the DNS names of Services to resolve, as in a plan.
     #[must_use]
     pub fn dns_names(&self) -> WantedNames {
         self.state.features.dns_names(
@@ -145,11 +146,12 @@ impl Planner {
     /// Keeps the BGP identifier that was used first: it must not change once it was sent (RFC 4271 section 4.2), even if
     /// the address that it was taken from goes.
     fn pin_router_id(&mut self, plan: &Plan) {
-        let named = &plan.named_peers;
+        let named = &plan.routing.named_peers;
         if let Some(router_id) = named.default_router_id {
             self.config.bgp_defaults.router_id = RouterIdSource::Configured(router_id);
         }
-        let of_settings = plan.peers.iter().find(|peer| !named.sessions.contains_key(&peer.name));
+        let of_settings =
+            plan.routing.peers.iter().find(|peer| !named.sessions.contains_key(&peer.name));
         if let (Some(bgp), Some(peer)) = (&mut self.config.bgp, of_settings) {
             bgp.router_id = RouterIdSource::Configured(peer.router_id);
         }
@@ -219,20 +221,20 @@ impl StateMachine for Planner {
         let mut plan = next_plan(&mut self.service_plan, &self.state, &self.config);
         self.pin_router_id(&plan);
         keep_running_sessions(
-            &mut plan.peers,
+            &mut plan.routing.peers,
             &self.peers,
-            &plan.routes,
-            &plan.named_peers,
+            &plan.routing.routes,
+            &plan.routing.named_peers,
             &self.state.common,
         );
-        self.peers.clone_from(&plan.peers);
+        self.peers.clone_from(&plan.routing.peers);
         let State { cluster, ownership, .. } = &mut self.state.common;
         cluster.forget_written_hosts(&std::mem::take(&mut self.service_plan.no_longer_owned));
-        ownership.forget_ended_conflicts(&plan.vip_groups);
+        ownership.forget_ended_conflicts(&plan.election.vip_groups);
         // Before the limits: a condition must not be written without the addresses that it speaks of.
-        self.service_plan.ready.add_due(&mut plan.status_updates, &self.state.common, now);
+        self.service_plan.ready.add_due(&mut plan.writes.status_updates, &self.state.common, now);
         let refused = &self.service_plan.refused;
-        self.replaced.hold_back_removals(&mut plan.status_updates, refused, now);
+        self.replaced.hold_back_removals(&mut plan.writes.status_updates, refused, now);
         self.delays.apply(&mut plan, refused, &self.state, &self.config, now);
         vec![plan]
     }
@@ -267,17 +269,17 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
     features.plan_bgp_peers(&mut plan, state, config);
     let assessment = assess(state, config, features.cloud_access());
     // Report failed checks even in an incomplete plan: they may be the reason why lists are missing.
-    plan.failed_checks = assessment.failed_checks;
+    plan.report.failed_checks = assessment.failed_checks;
     if plan.incomplete && config.control_plane.is_none() {
         return plan;
     }
-    plan.health = assessment.health;
+    plan.election.health = assessment.health;
     if Announcement::all(state, config).iter().any(Announcement::is_routed) {
-        plan.unhealthy_nodes = state.cluster.other_unhealthy_nodes(&config.node);
+        plan.election.unhealthy_nodes = state.cluster.other_unhealthy_nodes(&config.node);
     }
-    plan.drain_targets = state.cluster.drain_targets(&config.node);
-    plan.is_cordoned = state.cluster.is_cordoned(&config.node);
-    plan.is_only_node = state.cluster.is_only_node(&config.node);
+    plan.election.drain_targets = state.cluster.drain_targets(&config.node);
+    plan.election.is_cordoned = state.cluster.is_cordoned(&config.node);
+    plan.election.is_only_node = state.cluster.is_only_node(&config.node);
     let inputs = &Inputs::new(all, config);
     let mut vip_groups = PlannedGroups::default();
     if config.services && state.is_synced() {
@@ -285,27 +287,27 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
         vip_groups = service_plan.add_to(&mut plan, inputs);
     }
     control_plane::add_vip_groups(&mut vip_groups, inputs);
-    plan.label_changes.extend(node_labels::control_plane_label(&vip_groups, state, config));
+    plan.writes.label_changes.extend(node_labels::control_plane_label(&vip_groups, state, config));
     let control_plane_routes = routes::add_control_plane(&vip_groups, state, config, &mut plan);
     features.add_to_plan(&mut plan, service_plan, &control_plane_routes, inputs);
     features.plan_dhcp_leases(&mut plan, service_plan, &mut vip_groups, inputs);
-    plan.routes_incomplete = routes::routes_incomplete(&plan, state, config);
+    plan.routing.routes_incomplete = routes::routes_incomplete(&plan, state, config);
     if !state.shutting_down {
-        plan.node_errors.extend(vip_groups.node_errors);
+        plan.report.node_errors.extend(vip_groups.node_errors);
     }
     let requested =
         vip_groups.by_interface.keys().filter(|interface| !vip_groups.required.contains(interface));
-    plan.requested_interfaces = requested.cloned().collect();
-    plan.candidate_for = vip_groups.candidate_for;
-    plan.pool_gateways = vip_groups.pool_gateways;
-    plan.peer_vips = vip_groups.peer_vips;
-    plan.vip_groups = vip_groups.by_interface;
+    plan.report.requested_interfaces = requested.cloned().collect();
+    plan.election.candidate_for = vip_groups.candidate_for;
+    plan.election.pool_gateways = vip_groups.pool_gateways;
+    plan.election.peer_vips = vip_groups.peer_vips;
+    plan.election.vip_groups = vip_groups.by_interface;
     features.give_up_unusable(&mut plan, config);
     features.plan_restart_checks(&mut plan, state, config);
     if state.shutting_down {
-        plan.sole_vips = sole_vips::find(&plan, inputs);
-        plan.restart_routes = restart_routes::find(&plan, &control_plane_routes, inputs);
-        plan.shutdown_resets = shutdown_resets::find(&plan, inputs);
+        plan.routing.sole_vips = sole_vips::find(&plan, inputs);
+        plan.routing.restart_routes = restart_routes::find(&plan, &control_plane_routes, inputs);
+        plan.features.shutdown_resets = shutdown_resets::find(&plan, inputs);
     }
     plan
 }

@@ -34,7 +34,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon, previous: &PreviousF
             // Otherwise the old groups would stay in memory.
             groups_tx.send_replace(None);
         } else if !plan.incomplete && state.common.network.is_synced() {
-            groups_tx.send_replace(Some(plan.vip_groups.clone()));
+            groups_tx.send_replace(Some(plan.election.vip_groups.clone()));
         }
     });
     let driver = Driver {

@@ -25,14 +25,15 @@ pub(super) struct RoutedScope {
 
 impl RoutedScope {
     pub(super) fn of_plan(plan: &Plan, state: &State, config: &Config) -> Self {
-        let default_group = plan.candidate_for.get(&Role::Services).map(GroupId::from);
+        let default_group = plan.election.candidate_for.get(&Role::Services).map(GroupId::from);
         let mut ownerships = state.ownership.by_interface.values();
         let lists_services = default_group
             .is_some_and(|id| ownerships.any(|ownership| ownership.groups.contains_key(&id)));
         let mut control_plane = BTreeSet::new();
         if config.control_plane.as_ref().is_some_and(|settings| !settings.leader_election) {
             let has_route = |vip: &Vip| {
-                covering_prefixes(vip.ip().into()).any(|prefix| plan.routes.contains_key(&prefix))
+                covering_prefixes(vip.ip().into())
+                    .any(|prefix| plan.routing.routes.contains_key(&prefix))
             };
             control_plane.extend(state.control_plane.iter().flatten().copied().filter(has_route));
         }
@@ -79,7 +80,8 @@ mod tests {
         ] {
             config.control_plane.as_mut().unwrap().leader_election = has_election;
             let routes = Routes::from([(prefix.parse().unwrap(), Arc::default())]);
-            let plan = Plan { routes: Arc::new(routes), ..Plan::default() };
+            let mut plan = Plan::default();
+            plan.routing.routes = Arc::new(routes);
             let scope = RoutedScope::of_plan(&plan, &state, &config);
             assert_eq!(scope.control_plane.contains(&vip), is_listed, "{prefix} {has_election}");
             assert!(!scope.lists_services);

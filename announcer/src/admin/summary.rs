@@ -48,7 +48,7 @@ pub(super) fn register(context: &Context, daemon: &mut Daemon) {
 /// Returns the faults of this node that do not keep it from being ready, so that nothing else shows them.
 fn warnings(plan: &Plan, state: &State) -> Vec<String> {
     let mut warnings = Vec::new();
-    for error in &plan.node_errors {
+    for error in &plan.report.node_errors {
         if matches!(
             error,
             NodeError::TenantPoolsMissing(_) | NodeError::ForeignControlPlaneAddress(..)

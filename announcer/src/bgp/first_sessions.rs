@@ -33,10 +33,10 @@ pub(super) fn start(context: &Context, daemon: &mut Daemon) -> watch::Sender<Pee
 /// Returns `None` while the ConfigMap, the Node or a cloud may still name further peers. The process is
 /// not ready then anyway.
 fn all_peers(plan: &Plan) -> Option<Peers> {
-    if plan.incomplete || plan.node_errors.iter().any(NodeError::is_blocking) {
+    if plan.incomplete || plan.report.node_errors.iter().any(NodeError::is_blocking) {
         return None;
     }
-    Some(plan.peers.iter().map(|peer| peer.name.clone()).collect())
+    Some(plan.routing.peers.iter().map(|peer| peer.name.clone()).collect())
 }
 
 async fn await_sessions(

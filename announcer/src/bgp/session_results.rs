@@ -46,8 +46,8 @@ pub(super) fn start(
 }
 
 fn peers_of(plan: &Plan) -> Peers {
-    let key_name = |peer| Some(plan.named_peers.sessions.get(peer)?.name.clone());
-    plan.peers.iter().map(|peer| (peer.name.clone(), key_name(&peer.name))).collect()
+    let key_name = |peer| Some(plan.routing.named_peers.sessions.get(peer)?.name.clone());
+    plan.routing.peers.iter().map(|peer| (peer.name.clone(), key_name(&peer.name))).collect()
 }
 
 async fn report(

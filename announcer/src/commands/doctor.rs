@@ -181,7 +181,7 @@ async fn gather_facts(
         OptionFuture::from(address.map(host::query_bgp)),
     );
     Facts {
-        sysctls: host::sysctls(plan.vip_groups.keys()),
+        sysctls: host::sysctls(plan.election.vip_groups.keys()),
         capabilities: host::capabilities(),
         programs: host::other_programs(),
         hellos: daemon_config.hello.interval.is_some(),

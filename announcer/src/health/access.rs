@@ -58,7 +58,8 @@ pub(super) fn start(context: &Context, daemon: &mut Daemon) {
         let check = move || check_api(client.clone(), lease.clone(), view.clone());
         daemon.spawn("API check", run_access_check(Need::Api, SLOW_SCHEDULE, check, events_tx()));
     }
-    let wanted_rx = daemon.watch_plan_part(|plan, _| WantedSessions::new(&plan.named_peers));
+    let wanted_rx =
+        daemon.watch_plan_part(|plan, _| WantedSessions::new(&plan.routing.named_peers));
     if config.services {
         let sessions_rx = context.bgp_sessions.subscribe();
         let task = run_pool_session_check(wanted_rx.clone(), sessions_rx.clone(), events_tx());

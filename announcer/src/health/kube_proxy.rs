@@ -69,7 +69,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
             first_plan_tx.send_replace(Some(FirstPlan::new(&state.common, &config)));
         }
     });
-    let checks_rx = daemon.watch_plan_part(|plan, _| plan.endpoint_checks.clone());
+    let checks_rx = daemon.watch_plan_part(|plan, _| plan.features.endpoint_checks.clone());
     daemon.spawn("kube-proxy endpoint checks", endpoints::run(checks_rx, events_tx.clone()));
     daemon.spawn(
         "kube-proxy watch",

@@ -176,7 +176,7 @@ pub(crate) fn start(
 }
 
 fn has_routes(plan: &Plan) -> bool {
-    plan.bgp_routes().any(|routes| !routes.is_empty()) || !plan.table_routes.is_empty()
+    plan.bgp_routes().any(|routes| !routes.is_empty()) || !plan.routing.table_routes.is_empty()
 }
 
 fn known_programs(state: &PlannerState) -> BTreeSet<Program> {

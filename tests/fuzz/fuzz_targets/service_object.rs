@@ -139,8 +139,11 @@ fn announce(service: &Service) {
         state.apply(event);
     }
     let before = plan(&state, &config);
-    assert!(before.status_updates.is_empty(), "a status is written before anything is owned");
-    let groups = before.vip_groups.get(&name).cloned().unwrap_or_default();
+    assert!(
+        before.writes.status_updates.is_empty(),
+        "a status is written before anything is owned"
+    );
+    let groups = before.election.vip_groups.get(&name).cloned().unwrap_or_default();
     let owned = |group: &VipGroup| OwnedGroup {
         name: group.name.clone(),
         epoch: Epoch(1),
@@ -160,8 +163,8 @@ fn announce(service: &Service) {
         vips.iter().map(|vip| (name.clone(), *vip)).collect(),
     )));
     let owning = plan(&state, &config);
-    assert_eq!(owning.vip_groups, before.vip_groups);
-    let update = owning.status_updates.get(&service.key);
+    assert_eq!(owning.election.vip_groups, before.election.vip_groups);
+    let update = owning.writes.status_updates.get(&service.key);
     let names_host = update.is_some_and(|update| update.vip_host.is_some());
     assert_eq!(names_host, !vips.is_empty() && service.options.vip_host.as_deref() != Some("n1"));
     state.apply(Event::Cluster(ClusterEvent::ServiceUpdated(service.clone())));

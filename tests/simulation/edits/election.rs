@@ -37,7 +37,7 @@ impl Election {
         let mut candidates: BTreeMap<_, Vec<usize>> = BTreeMap::new();
         for (index, node) in running() {
             let name = NodeName(node.name().to_owned());
-            for (interface, groups) in &node.plan.vip_groups {
+            for (interface, groups) in &node.plan.election.vip_groups {
                 for (id, _) in
                     groups.iter().filter(|(_, group)| group.nodes.health_of(&name).is_some())
                 {
@@ -75,7 +75,7 @@ impl Election {
         holders: &mut BTreeMap<Vip, usize>,
     ) -> OwnershipByInterface {
         let mut all = OwnershipByInterface::new();
-        for (interface, groups) in &node.plan.vip_groups {
+        for (interface, groups) in &node.plan.election.vip_groups {
             let ownership = all.entry(interface.clone()).or_default();
             ownership.settled = true;
             for (id, group) in groups.iter() {

@@ -192,21 +192,21 @@ impl Node {
 
     /// Returns the VIPs on its interfaces, with the numbers of their networks.
     pub(super) fn addresses(&self) -> impl Iterator<Item = (usize, Vip)> {
-        let kept = self.plan.routed_vips.iter().map(|kept| (&kept.interface, kept.vip));
+        let kept = self.plan.kernel.routed_vips.iter().map(|kept| (&kept.interface, kept.vip));
         let announced = self.announced.iter().map(|(interface, vip)| (interface, *vip));
         announced.chain(kept).map(|(interface, vip)| (network_of(&interface.0), vip))
     }
 
     /// Returns whether it sends the answers from `vip` to the gateway of a pool.
     pub(super) fn routes_to_gateway(&self, vip: Vip) -> bool {
-        let mut prefixes = self.plan.networks.gateways.values().flatten();
+        let mut prefixes = self.plan.features.networks.gateways.values().flatten();
         prefixes.any(|prefix| prefix.contains(&vip.ip()))
     }
 
     /// Returns the addresses with direct server return, each with a node that may get a share.
     pub(super) fn dsr_shares(&self) -> Vec<(Vip, &str)> {
         let mut shares = Vec::new();
-        for service in self.plan.dsr.values() {
+        for service in self.plan.features.dsr.values() {
             for vip in &service.vips {
                 shares.extend(service.endpoints.keys().map(|node| (*vip, node.0.as_str())));
             }
@@ -231,8 +231,8 @@ impl Node {
             NodeInput::Ownership(ownership) => self.set_ownership(now, ownership),
             NodeInput::ReadPlan => {
                 self.plan_mappings(now);
-                if self.lease_plan != self.plan.dhcp {
-                    self.lease_plan = Arc::clone(&self.plan.dhcp);
+                if self.lease_plan != self.plan.features.dhcp {
+                    self.lease_plan = Arc::clone(&self.plan.features.dhcp);
                     self.run_leases(
                         now,
                         Some(leases::Input::Planned(Arc::clone(&self.lease_plan))),
@@ -289,20 +289,21 @@ impl Node {
     fn run_planner(&mut self, now: Time) {
         let Some(plan) = self.planner.handle_timeout(now).pop() else { return };
         let new = plan
+            .writes
             .status_updates
             .iter()
-            .filter(|(key, update)| self.plan.status_updates.get(key) != Some(update));
+            .filter(|(key, update)| self.plan.writes.status_updates.get(key) != Some(update));
         self.outputs
             .extend(new.map(|(key, update)| NodeOutput::Write(key.clone(), update.clone())));
-        let has_other_groups =
-            plan.vip_groups != self.plan.vip_groups || plan.routed_vips != self.plan.routed_vips;
+        let has_other_groups = plan.election.vip_groups != self.plan.election.vip_groups
+            || plan.kernel.routed_vips != self.plan.kernel.routed_vips;
         if has_other_groups
-            || plan.dhcp != self.plan.dhcp
-            || plan.port_mappings != self.plan.port_mappings
+            || plan.features.dhcp != self.plan.features.dhcp
+            || plan.features.port_mappings != self.plan.features.port_mappings
         {
             self.outputs.push(NodeOutput::Planned { has_other_groups });
         }
-        let results = plan.probes.keys().map(|vip| (*vip, false)).collect();
+        let results = plan.features.probes.keys().map(|vip| (*vip, false)).collect();
         self.planner.handle_input(now, Event::Ownership(OwnershipEvent::AddressesProbed(results)));
         self.plan = plan;
     }
@@ -340,7 +341,7 @@ impl Node {
 
     fn plan_mappings(&mut self, now: Time) {
         let mut by_link: BTreeMap<LinkKey, BTreeMap<_, _>> = BTreeMap::new();
-        for (key, mapping) in self.plan.port_mappings.iter() {
+        for (key, mapping) in self.plan.features.port_mappings.iter() {
             if let Some(interface) = &mapping.interface {
                 by_link
                     .entry((network_of(&interface.0), key.vip.family()))

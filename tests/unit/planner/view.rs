@@ -8,7 +8,9 @@ use announcer_core::model::interface::{InterfaceName, InterfaceVip};
 use announcer_core::model::problems::{NodeError, Warnings};
 use announcer_core::model::traffic_rules::{OpenPorts, RestrictedPorts, TrafficRules};
 use announcer_core::model::vip_groups::{EligibleNodes, VipGroups};
-use announcer_core::planner::{Plan, StatusUpdate};
+use announcer_core::planner::{
+    ElectionPlan, FeaturePlans, KernelPlan, Plan, ReportPlan, RoutingPlan, StatusUpdate, WritePlan,
+};
 use announcer_core::pool_networks::plan::NetworkPlan;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,67 +23,29 @@ use types::kubernetes::{Ingress, NodeHealth, Role, ServicePort};
 /// Returns everything that case files can compare.
 pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
     // Without `..`, so that nothing new is forgotten here.
-    let Plan {
+    let Plan { incomplete, election, routing, kernel, features, writes, report } = plan;
+    let ElectionPlan {
         vip_groups,
-        requested_interfaces,
         pool_gateways,
-        probes,
         health: own_health,
-        failed_checks: _,
-        // Case files describe clusters.
-        peer_vips: _,
         unhealthy_nodes,
         candidate_for,
-        incomplete,
-        routes_incomplete,
-        withdraw_stale_routes,
         is_only_node,
-        traffic_rules: traffic,
-        peers,
-        named_peers,
-        routes,
-        draining_routes,
-        table_routes: table,
-        sole_vips,
-        attached_elsewhere,
-        // They follow from checks of other programs, which case files do not have.
-        restart_routes: _,
-        shutdown_resets: _,
-        endpoint_checks: _,
-        routed_vips,
-        ping_addresses,
-        // A part of `routed_vips`.
-        kept_vips: _,
-        dns_names,
-        dhcp,
-        dsr,
-        egress,
-        networks,
-        // No node is lost in case files.
-        lost_nodes: _,
-        // And no owner restarts.
-        restart_checks: _,
+        // Case files describe clusters.
+        peer_vips: _,
+        // No owner restarts in them.
         unserved_groups: _,
         drain_targets: _,
         is_cordoned: _,
-        // No Service of a case file may have the control-plane address.
-        follows_control_plane_lease: _,
-        port_mappings,
-        status_updates: statuses,
-        label_changes: labels,
-        warnings: service_warnings,
-        withheld_vips,
         occupied_vips: _,
-        // Only their changes have an effect, and a case file has one plan.
-        udp_addresses: _,
-        node_errors,
-    } = plan;
+    } = election;
+    let ReportPlan { requested_interfaces, withheld_vips, node_errors, failed_checks: _ } = report;
+    let WritePlan { status_updates, label_changes, warnings: service_warnings } = writes;
     let main_groups = candidate_for.iter().map(|(role, name)| {
         let role = if *role == Role::Services { "services" } else { "controlPlane" };
         (role, group::readable(name, config))
     });
     let unhealthy = unhealthy_nodes.iter().map(|(node, standing)| (&node.0, health(*standing)));
-    let peers = peers.iter().map(|config| (config.name.to_string(), peer(config)));
     let mut view = groups(vip_groups, config);
     view.extend(object(json!({
         "mainGroups": main_groups.collect::<BTreeMap<_, _>>(),
@@ -89,14 +53,82 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         "controlPlaneHealth": control_plane_health(own_health.control_plane),
         "unhealthyNodes": unhealthy.collect::<BTreeMap<_, _>>(),
         "onlyNode": is_only_node,
+        "poolGateways": by_text(pool_gateways, |ips| json!(texts(ips))),
         "incomplete": incomplete,
+        "statuses": by_text(status_updates, status),
+        "labels": label_changes,
+        "warnings": warnings(service_warnings, false),
+        "delayedWarnings": warnings(service_warnings, true),
+        "requestedInterfaces": texts(requested_interfaces),
+        "withheldVips": texts(withheld_vips.keys()),
+        "problems": node_errors.iter().map(problem).collect::<Vec<_>>(),
+    })));
+    view.extend(routing_part(routing));
+    view.extend(kernel_part(kernel));
+    view.extend(feature_parts(features));
+    view
+}
+
+fn routing_part(routing: &RoutingPlan) -> Map<String, Value> {
+    let RoutingPlan {
+        peers,
+        named_peers,
+        routes,
+        draining_routes,
+        table_routes,
+        routes_incomplete,
+        withdraw_stale_routes,
+        sole_vips,
+        // They follow from checks of other programs, which case files do not have.
+        restart_routes: _,
+    } = routing;
+    let peers = peers.iter().map(|config| (config.name.to_string(), peer(config)));
+    let mut view = object(json!({
         "routesIncomplete": routes_incomplete,
         "withdrawStaleRoutes": withdraw_stale_routes,
         "peers": peers.collect::<BTreeMap<_, _>>(),
         "routes": by_text(routes, |attributes| route(attributes)),
         "draining": texts(draining_routes),
-        "tableRoutes": by_link(table),
+        "tableRoutes": by_link(table_routes),
+        "soleVips": texts(sole_vips),
+    }));
+    view.extend(peers_of_config_map(named_peers));
+    view
+}
+
+fn kernel_part(kernel: &KernelPlan) -> Map<String, Value> {
+    // `kept_vips` are a part of `routed_vips`.
+    let KernelPlan { traffic_rules: rules, routed_vips, attached_elsewhere, kept_vips: _ } = kernel;
+    let mut view = object(json!({
         "configured": by_link(routed_vips),
+        "configuredElsewhere": texts(attached_elsewhere.iter()),
+    }));
+    view.extend(traffic_rules(rules));
+    view
+}
+
+fn feature_parts(features: &FeaturePlans) -> Map<String, Value> {
+    let FeaturePlans {
+        probes,
+        ping_addresses,
+        dns_names,
+        port_mappings,
+        dhcp,
+        dsr,
+        egress,
+        networks,
+        // They follow from checks of other programs, which case files do not have.
+        shutdown_resets: _,
+        endpoint_checks: _,
+        // No node is lost in case files, and no owner restarts.
+        lost_nodes: _,
+        restart_checks: _,
+        // No Service of a case file may have the control-plane address.
+        follows_control_plane_lease: _,
+        // Only their changes have an effect, and a case file has one plan.
+        udp_addresses: _,
+    } = features;
+    let mut view = object(json!({
         "dhcp": super::dhcp::readable(dhcp),
         "dsr": by_text(dsr, |service| json!({
             "vips": texts(&service.vips),
@@ -109,22 +141,10 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         })),
         "dnsNames": dns_names.all,
         "portMappings": super::port_mapping::readable(port_mappings),
-        "statuses": by_text(statuses, status),
-        "labels": labels,
-        "warnings": warnings(service_warnings, false),
-        "delayedWarnings": warnings(service_warnings, true),
-        "probes": probes.keys().map(ToString::to_string).collect::<Vec<_>>(),
-        "requestedInterfaces": texts(requested_interfaces),
-        "problems": node_errors.iter().map(problem).collect::<Vec<_>>(),
-    })));
-    view.insert("poolGateways".to_owned(), by_text(pool_gateways, |ips| json!(texts(ips))));
-    view.extend(peers_of_config_map(named_peers));
+        "probes": texts(probes.keys()),
+        "answersPing": texts(ping_addresses.iter()),
+    }));
     view.extend(vlans_and_gateways(networks));
-    view.insert("withheldVips".to_owned(), json!(texts(withheld_vips.keys())));
-    view.insert("configuredElsewhere".to_owned(), json!(texts(attached_elsewhere.iter())));
-    view.extend(traffic_rules(traffic));
-    view.insert("answersPing".to_owned(), json!(texts(ping_addresses.iter())));
-    view.insert("soleVips".to_owned(), json!(texts(sole_vips)));
     view
 }
 

@@ -30,7 +30,7 @@ pub(super) fn findings(
     let mut findings: Vec<_> = warnings.collect();
     findings.extend(check_capabilities(facts, plan));
     // The errors that are left out here have findings of their own.
-    let errors = plan.node_errors.iter().filter(|error| {
+    let errors = plan.report.node_errors.iter().filter(|error| {
         !matches!(
             error,
             NodeError::NodeUnknown(_)

@@ -71,7 +71,7 @@ fn check_vips_as_node_address(facts: &Facts) -> Vec<Finding> {
 
 fn check_leases_behind_bpf(facts: &Facts, plan: &Plan) -> Option<Finding> {
     let plugin = facts.planner.state().common.network.bpf_plugin()?;
-    plan.dhcp.leases.values().any(|lease| !lease.spec.uses_node_mac).then(|| {
+    plan.features.dhcp.leases.values().any(|lease| !lease.spec.uses_node_mac).then(|| {
         Finding::warning(
             "networkPlugin",
             format!("{plugin} runs here, and addresses from DHCP have MAC addresses of their own"),
@@ -85,7 +85,7 @@ fn check_leases_behind_bpf(facts: &Facts, plan: &Plan) -> Option<Finding> {
 fn check_managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
     let network = &facts.planner.state().common.network;
     let addresses = network.addresses();
-    let names = plan.dhcp.leases.iter().filter_map(|(mac, lease)| {
+    let names = plan.features.dhcp.leases.iter().filter_map(|(mac, lease)| {
         [lease.spec.macvlan.clone(), spare_macvlan(*mac)].into_iter().find_map(|name| {
             let interface = network.interface(&InterfaceName(name))?;
             (interface.mac == Some(*mac)).then_some(&interface.name.0)

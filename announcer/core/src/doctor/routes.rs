@@ -117,10 +117,10 @@ fn deprecated_finding(interface: &InterfaceName, prefix: IpNet, vips: &[&Vip]) -
 /// Returns the addresses that this node announces by BGP or in a routing table, and not by NDP or ARP.
 pub(super) fn only_routed_vips(plan: &Plan) -> BTreeSet<Vip> {
     let host_routes =
-        plan.routes.keys().filter(|route| route.prefix_len() == route.max_prefix_len());
+        plan.routing.routes.keys().filter(|route| route.prefix_len() == route.max_prefix_len());
     let mut vips: BTreeSet<Vip> =
         host_routes.filter_map(|route| Vip::new(route.addr()).ok()).collect();
-    vips.extend(plan.table_routes.iter().map(|route| route.vip));
+    vips.extend(plan.routing.table_routes.iter().map(|route| route.vip));
     let on_links = announced_vips(plan);
     vips.retain(|vip| on_links.values().all(|on_link| !on_link.contains(vip)));
     vips

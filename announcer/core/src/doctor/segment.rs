@@ -241,7 +241,7 @@ fn may_be_second_interface(
 
 /// Returns whether `vip` is from a DHCP lease of this cluster that has the hardware address `mac`.
 fn is_leased_to(plan: &Plan, vip: Vip, mac: MacAddress) -> bool {
-    let Some(lease) = plan.dhcp.leases.get(&mac) else { return false };
+    let Some(lease) = plan.features.dhcp.leases.get(&mac) else { return false };
     let record = lease.spec.record.as_ref();
     match record.and_then(|record| record.addresses.get(&vip.family())) {
         Some(recorded) => recorded.address == vip,

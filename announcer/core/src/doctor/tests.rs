@@ -698,7 +698,8 @@ fn mac_address_of_a_dhcp_lease_is_foreign_only_for_other_addresses() {
     let mut facts =
         healthy().after([endpoint(&db), Event::Cluster(ClusterEvent::ServiceUpdated(db))]);
     let mut plan = plan(facts.planner.state(), &facts.config);
-    plan.dhcp = DhcpPlan { leases: [(of_lease, lease)].into(), ..DhcpPlan::default() }.into();
+    plan.features.dhcp =
+        DhcpPlan { leases: [(of_lease, lease)].into(), ..DhcpPlan::default() }.into();
     facts.segment().probed.insert(leased);
     let mut conflicts_after = |ip: IpAddr, macs: &[MacAddress]| {
         facts.segment().answers.insert(ip, macs.iter().copied().collect());

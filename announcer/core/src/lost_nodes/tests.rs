@@ -124,7 +124,7 @@ impl Simulation {
     fn apply(&mut self, event: Event) {
         self.planner.handle_input(self.now, event);
         if let Some(plan) = self.planner.handle_timeout(self.now).pop() {
-            self.plan = plan.lost_nodes;
+            self.plan = plan.features.lost_nodes;
         }
         self.checks.update(self.now, &self.plan, &self.suspects);
     }

@@ -39,8 +39,9 @@ impl Delays {
     ) {
         self.first_route_delay.hold_back(plan, now);
         self.route_drain.withdraw_drained(plan, now);
-        plan.withdraw_stale_routes = self.stale_route_hold.may_withdraw_stale_routes(plan, now);
-        let updates = &mut plan.status_updates;
+        plan.routing.withdraw_stale_routes =
+            self.stale_route_hold.may_withdraw_stale_routes(plan, now);
+        let updates = &mut plan.writes.status_updates;
         self.removal_limiter.limit(updates, refused, now);
         self.rewrite_limiter.limit(updates, |key| all.features.has_dhcp_lease(key), now);
         self.status_limiter.limit(updates, now);

@@ -86,9 +86,14 @@ impl Features {
 
     /// Adds what depends on this host alone to `plan`.
     pub(super) fn plan_bgp_peers(&self, plan: &mut Plan, state: &State, config: &Config) {
-        plan.peers = bgp::peers::plan_peers(&self.bgp_peers, state, config, &mut plan.node_errors);
-        plan.named_peers =
-            bgp::named_peers::plan_sessions(&mut plan.peers, &self.bgp_passwords, state, config);
+        plan.routing.peers =
+            bgp::peers::plan_peers(&self.bgp_peers, state, config, &mut plan.report.node_errors);
+        plan.routing.named_peers = bgp::named_peers::plan_sessions(
+            &mut plan.routing.peers,
+            &self.bgp_passwords,
+            state,
+            config,
+        );
     }
 
     /// Adds what depends on Services and VIP groups to `plan`. `routed` are the control-plane addresses to advertise.
@@ -101,19 +106,19 @@ impl Features {
     ) {
         let Inputs { state, config, .. } = inputs;
         if config.services && state.is_synced() {
-            plan.dns_names = self.dns_names(state, config, services.owns_default_group);
-            plan.networks = pool_networks::planning::plan(state, config);
+            plan.features.dns_names = self.dns_names(state, config, services.owns_default_group);
+            plan.features.networks = pool_networks::planning::plan(state, config);
         }
-        plan.port_mappings = Arc::clone(&services.features.port_mappings);
-        plan.dsr = Arc::clone(&services.features.dsr);
-        plan.ping_addresses = Arc::clone(&services.features.ping_addresses);
-        plan.egress = egress::planning::complete(&services.features.egress, state);
-        plan.networks.has_egress = !plan.egress.addresses.is_empty();
+        plan.features.port_mappings = Arc::clone(&services.features.port_mappings);
+        plan.features.dsr = Arc::clone(&services.features.dsr);
+        plan.features.ping_addresses = Arc::clone(&services.features.ping_addresses);
+        plan.features.egress = egress::planning::complete(&services.features.egress, state);
+        plan.features.networks.has_egress = !plan.features.egress.addresses.is_empty();
         // Without carrier the silence of another node is the fault of this one.
         let reports_lost_nodes = services.owns_default_group
             && !state.cluster.suspect_nodes().is_empty()
             && cluster_link::check(state, config) == CheckResult::Passed;
-        plan.lost_nodes = lost_nodes::planning::complete(
+        plan.features.lost_nodes = lost_nodes::planning::complete(
             &services.features.lost_nodes,
             &self.backends,
             reports_lost_nodes,
@@ -121,24 +126,25 @@ impl Features {
             config,
         );
         let advertised = services.features.routes.with_control_plane(routed, config);
-        (plan.routes, plan.draining_routes) = (advertised.routes, advertised.draining);
-        services.features.routes.add_to_named_peers(&mut plan.named_peers);
+        (plan.routing.routes, plan.routing.draining_routes) =
+            (advertised.routes, advertised.draining);
+        services.features.routes.add_to_named_peers(&mut plan.routing.named_peers);
         if !state.shutting_down {
-            plan.udp_addresses = Arc::clone(&services.features.udp_addresses);
+            plan.features.udp_addresses = Arc::clone(&services.features.udp_addresses);
             let records = egress::planning::holder_annotations(&services.features.egress, state);
             plan.add_annotations(records, config);
-            plan.node_errors.extend(self.cloud.control_plane_errors(state));
+            plan.report.node_errors.extend(self.cloud.control_plane_errors(state));
         }
     }
 
     /// Takes this node out of the candidates for the VIP groups and DSR shares of `plan` that it cannot serve.
     pub(super) fn give_up_unusable(&self, plan: &mut Plan, config: &Config) {
-        for groups in plan.vip_groups.values_mut() {
+        for groups in plan.election.vip_groups.values_mut() {
             self.cloud.give_up_refused(groups);
             pool_networks::planning::give_up_unrouted(groups, &self.network_problems);
         }
         dsr::planning::give_up_unrouted(
-            &mut plan.dsr,
+            &mut plan.features.dsr,
             &self.network_problems.unrouted,
             &config.node,
         );
@@ -146,8 +152,9 @@ impl Features {
 
     /// Adds the checks for those VIP groups of `plan` whose owner restarts, and their results.
     pub(super) fn plan_restart_checks(&self, plan: &mut Plan, state: &State, config: &Config) {
-        plan.restart_checks = self.restart_check.plan(&plan.vip_groups, state, config);
-        plan.unserved_groups = self.restart_check.unserved_groups.clone();
+        plan.features.restart_checks =
+            self.restart_check.plan(&plan.election.vip_groups, state, config);
+        plan.election.unserved_groups = self.restart_check.unserved_groups.clone();
     }
 
     /// Adds the DHCP leases to `plan`. They are held by the owners of `groups`, which it completes.
@@ -172,7 +179,7 @@ impl Features {
             control_plane: groups.control_plane.clone(),
             of_service: &|key| services.groups.group_of(key, resolver),
         };
-        plan.dhcp =
+        plan.features.dhcp =
             Arc::new(dhcp::planning::plan(&self.dhcp, &groups, services.vips(), resolver, state));
         if state.is_synced() && !state.shutting_down {
             let records =
@@ -263,28 +270,33 @@ impl KeptVips {
         now: Time,
     ) {
         let wanted = self.mapping_removals.update(
-            &plan.port_mappings,
+            &plan.features.port_mappings,
             &features.port_mappings,
             state,
             &config.node,
             now,
         );
-        let groups = || plan.vip_groups.values().flat_map(|groups| groups.values());
+        let groups = || plan.election.vip_groups.values().flat_map(|groups| groups.values());
         let is_in_use = |vip| groups().any(|group| group.vips.contains(&vip));
-        let unleased =
-            self.leases.update_and_list_unleased(&features.dhcp, &plan.dhcp, &wanted, is_in_use);
+        let unleased = self.leases.update_and_list_unleased(
+            &features.dhcp,
+            &plan.features.dhcp,
+            &wanted,
+            is_in_use,
+        );
         self.mapping_removals.limit(&unleased, now);
-        for kept in self.mapping_removals.add_to(&mut plan.port_mappings, is_in_use, state) {
+        for kept in self.mapping_removals.add_to(&mut plan.features.port_mappings, is_in_use, state)
+        {
             if config.port_filter {
-                let rules = Arc::make_mut(&mut plan.traffic_rules);
+                let rules = Arc::make_mut(&mut plan.kernel.traffic_rules);
                 let open = || open_ports_without_service(kept.vip, state);
                 rules.open_ports.entry(kept.vip).or_insert_with(open);
                 port_mapping::planning::open_client_ports(rules, [kept.vip]);
             }
             if !is_in_use(kept.vip) {
-                self.leases.add_kept_lease_to_plan(kept.vip, &mut plan.dhcp);
-                plan.kept_vips.insert(kept.clone());
-                Arc::make_mut(&mut plan.routed_vips).insert(kept);
+                self.leases.add_kept_lease_to_plan(kept.vip, &mut plan.features.dhcp);
+                plan.kernel.kept_vips.insert(kept.clone());
+                Arc::make_mut(&mut plan.kernel.routed_vips).insert(kept);
             }
         }
     }

@@ -20,7 +20,7 @@ use types::kubernetes::Role;
 #[must_use]
 pub fn interface_inputs(plan: &Plan, all: &PlannerState) -> InterfaceInputs {
     let state = &all.common;
-    let inputs = plan.vip_groups.iter().filter_map(|(name, groups)| {
+    let inputs = plan.election.vip_groups.iter().filter_map(|(name, groups)| {
         let interface = state.network.interface(name)?;
         let leased = all.features.leased_vips(state);
         let mut other_macs = state.network.other_macs(interface);
@@ -31,7 +31,7 @@ pub fn interface_inputs(plan: &Plan, all: &PlannerState) -> InterfaceInputs {
         let ip = source_ipv4(state, name);
         let routable_ipv6 = stable_ipv6(state, name).find(|ip| !ip.is_unicast_link_local());
         let mut gateways = state.network.gateways(name);
-        gateways.extend(plan.pool_gateways.get(name).into_iter().flatten());
+        gateways.extend(plan.election.pool_gateways.get(name).into_iter().flatten());
         let interface_state = InterfaceState {
             carrier: interface.carrier && interface.mac.is_some(),
             mac: interface.mac,
@@ -45,17 +45,17 @@ pub fn interface_inputs(plan: &Plan, all: &PlannerState) -> InterfaceInputs {
         let mut desired = DesiredState {
             groups: Arc::clone(groups),
             incomplete: plan.incomplete,
-            health: plan.health,
-            unhealthy_nodes: plan.unhealthy_nodes.clone(),
-            drain_targets: plan.drain_targets.clone(),
-            is_cordoned: plan.is_cordoned,
-            occupied_vips: Arc::clone(&plan.occupied_vips),
+            health: plan.election.health,
+            unhealthy_nodes: plan.election.unhealthy_nodes.clone(),
+            drain_targets: plan.election.drain_targets.clone(),
+            is_cordoned: plan.election.is_cordoned,
+            occupied_vips: Arc::clone(&plan.election.occupied_vips),
             node_names: Arc::clone(&state.cluster.addresses.node_names),
             candidate_groups: candidate_groups(plan),
             peer_vips: BTreeMap::new(),
-            unserved_groups: plan.unserved_groups.clone(),
-            kept_groups: plan.restart_routes.groups.keys().copied().collect(),
-            is_single_node: plan.is_only_node,
+            unserved_groups: plan.election.unserved_groups.clone(),
+            kept_groups: plan.routing.restart_routes.groups.keys().copied().collect(),
+            is_single_node: plan.election.is_only_node,
             shutting_down: state.shutting_down,
             is_node_stopping: all.is_node_stopping,
         };
@@ -65,7 +65,7 @@ pub fn interface_inputs(plan: &Plan, all: &PlannerState) -> InterfaceInputs {
             addresses: NodeAddresses { v4: ip, v6: next_hop_ipv6(state, name) },
             default_group: desired.candidate_groups.services.filter(|_| !plan.incomplete),
             groups: Arc::clone(groups),
-            traffic_rules: Arc::clone(&plan.traffic_rules),
+            traffic_rules: Arc::clone(&plan.kernel.traffic_rules),
         };
         Some((
             name.clone(),
@@ -84,14 +84,16 @@ pub fn interface_inputs(plan: &Plan, all: &PlannerState) -> InterfaceInputs {
 
 /// The groups that this process is a candidate for, as sent in hellos.
 fn candidate_groups(plan: &Plan) -> CandidateGroups {
-    let of = |role| plan.candidate_for.get(&role).map(GroupId::from);
+    let of = |role| plan.election.candidate_for.get(&role).map(GroupId::from);
     CandidateGroups { services: of(Role::Services), control_plane: of(Role::ControlPlane) }
 }
 
 /// Adds the VIPs of peers that are on the interface. The first stands for all where a hello has room for one group only.
 fn add_peer_vips(desired: &mut DesiredState, plan: &Plan) {
-    for (id, vip) in plan.peer_vips.iter().filter(|(id, _)| desired.groups.contains_key(id)) {
-        let health = vip.health.max(plan.health.control_plane);
+    for (id, vip) in
+        plan.election.peer_vips.iter().filter(|(id, _)| desired.groups.contains_key(id))
+    {
+        let health = vip.health.max(plan.election.health.control_plane);
         if desired.peer_vips.is_empty() {
             (desired.candidate_groups.control_plane, desired.health.control_plane) =
                 (Some(*id), health);

@@ -35,45 +35,56 @@ use types::kubernetes::{
 };
 use types::status_conditions::StatusConditions;
 
-/// Desired state of this node. Features only read it; its large parts are shared with them.
+/// Desired state of this node. Its parts are grouped by who acts on them. Those only read it, so the large sets are shared.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a fact by itself")]
 pub struct Plan {
+    /// Initial lists are missing, so all sets may be incomplete.
+    pub incomplete: bool,
+    /// What the election on each interface acts on.
+    pub election: ElectionPlan,
+    /// What the BGP speaker and the routing table act on.
+    pub routing: RoutingPlan,
+    /// What the threads for addresses and for nftables act on.
+    pub kernel: KernelPlan,
+    /// What the task of one feature acts on.
+    pub features: FeaturePlans,
+    /// What is written to Kubernetes.
+    pub writes: WritePlan,
+    /// What readiness, the log and the metrics show.
+    pub report: ReportPlan,
+}
+
+/// See [`Plan::election`].
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ElectionPlan {
     /// VIP groups that this node is a candidate for, by interface. Kept during shutdown, so that they can be handed
     /// over.
     pub vip_groups: BTreeMap<InterfaceName, Arc<VipGroups>>,
-    /// Those of these interfaces that are used only because a Service requests them. Readiness does not depend on them.
-    pub requested_interfaces: BTreeSet<InterfaceName>,
-    /// Gateways of the pools on these interfaces. Their answers show that an interface works.
+    /// Gateways of the pools on their interfaces. Their answers show that an interface works.
     pub pool_gateways: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
     /// Health of this node, by role.
     pub health: NodeHealthByRole,
-    /// What this node needs and does not have.
-    pub failed_checks: Vec<FailedCheck>,
     /// Other nodes that are not healthy. Only set if VIPs are reached by routes, where hellos do not reach every node.
     pub unhealthy_nodes: BTreeMap<NodeName, NodeHealth>,
     /// Equally healthy nodes that take the addresses of Services while this one is drained.
     pub drain_targets: BTreeSet<NodeName>,
     /// The Node of this host is cordoned.
     pub is_cordoned: bool,
+    /// This is the only node of the cluster.
+    pub is_only_node: bool,
     /// Names of the groups that stand for everything this process is a candidate for, by role.
     pub candidate_for: BTreeMap<Role, GroupName>,
     /// Outside a cluster, the group of each VIP in the order of the configuration.
     pub peer_vips: Vec<(GroupId, PeerVipState)>,
-    /// Initial lists are missing, so the sets below may be incomplete.
-    pub incomplete: bool,
-    /// BGP and table routes may be missing although all initial lists are complete: health and ownership are not known
-    /// yet.
-    pub routes_incomplete: bool,
-    /// Routes that are not in this plan are withdrawn, also those of a previous process.
-    pub withdraw_stale_routes: bool,
-    /// This node decides for Services on the control-plane address, and needs its Lease as it is now.
-    pub follows_control_plane_lease: bool,
-    /// This is the only node of the cluster.
-    pub is_only_node: bool,
-    /// Packet filter and conntrack rules of all VIPs. Includes those of other nodes, so that they are known at a
-    /// takeover.
-    pub traffic_rules: Arc<TrafficRules>,
+    /// Addresses of which the condition of their Service says that another host has them.
+    pub occupied_vips: Arc<BTreeSet<Vip>>,
+    /// The groups whose check has failed.
+    pub unserved_groups: OwnersByGroup,
+}
+
+/// See [`Plan::routing`].
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct RoutingPlan {
     /// BGP peers with the parameters of their sessions.
     pub peers: Vec<PeerConfig>,
     /// Which of these peers come from the ConfigMap, each with its own routes.
@@ -86,14 +97,23 @@ pub struct Plan {
     pub draining_routes: BTreeSet<IpNet>,
     /// VIPs with a route in the kernel table, with the interface of the route. Kept during shutdown, as BGP routes are.
     pub table_routes: BTreeSet<InterfaceVip>,
+    /// BGP and table routes may be missing although all initial lists are complete: health and ownership are not known
+    /// yet.
+    pub routes_incomplete: bool,
+    /// Routes that are not in this plan are withdrawn, also those of a previous process.
+    pub withdraw_stale_routes: bool,
     /// During shutdown, the VIPs of Services that no other node would serve. Their routes outlast this process.
     pub sole_vips: BTreeSet<Vip>,
     /// During shutdown, the further routes that stay because only this process restarts.
     pub restart_routes: RestartRoutes,
-    /// During the shutdown of the node, whose connections are reset.
-    pub shutdown_resets: ShutdownResets,
-    /// What kube-proxy has to confirm before a route is announced.
-    pub endpoint_checks: EndpointChecks,
+}
+
+/// See [`Plan::kernel`].
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct KernelPlan {
+    /// Packet filter and conntrack rules of all VIPs. Includes those of other nodes, so that they are known at a
+    /// takeover.
+    pub traffic_rules: Arc<TrafficRules>,
     /// VIPs to configure on an interface without announcing them there, because they are reached by routes, or until
     /// their port mappings are removed.
     pub routed_vips: Arc<BTreeSet<InterfaceVip>>,
@@ -101,6 +121,19 @@ pub struct Plan {
     pub kept_vips: BTreeSet<InterfaceVip>,
     /// Routed VIPs without an owner that only other nodes configure on their interfaces.
     pub attached_elsewhere: Arc<BTreeSet<Vip>>,
+}
+
+/// See [`Plan::features`].
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct FeaturePlans {
+    /// Addresses to probe before they are written there.
+    pub probes: WantedProbes,
+    /// What kube-proxy has to confirm before a route is announced.
+    pub endpoint_checks: EndpointChecks,
+    /// This node decides for Services on the control-plane address, and needs its Lease as it is now.
+    pub follows_control_plane_lease: bool,
+    /// During the shutdown of the node, whose connections are reset.
+    pub shutdown_resets: ShutdownResets,
     /// Routed VIPs at which this node answers ping.
     pub ping_addresses: Arc<BTreeSet<Vip>>,
     /// DNS names of Services to resolve.
@@ -121,22 +154,30 @@ pub struct Plan {
     pub udp_addresses: Arc<UdpAddresses>,
     /// What to try while the process of another owner restarts.
     pub restart_checks: RestartChecks,
-    /// The groups whose check has failed.
-    pub unserved_groups: OwnersByGroup,
+}
+
+/// See [`Plan::writes`].
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct WritePlan {
     /// Service statuses that need an update.
     pub status_updates: BTreeMap<ServiceKey, StatusUpdate>,
-    /// Addresses to probe before they are written there.
-    pub probes: WantedProbes,
-    /// Addresses of which the condition of their Service says that another host has them.
-    pub occupied_vips: Arc<BTreeSet<Vip>>,
     /// Labels of this Node that need an update.
     pub label_changes: LabelChanges,
     /// Problems of Services to report as Events.
     pub warnings: Arc<Warnings>,
-    /// The first addresses that the pools keep out of all elections and routes.
-    pub withheld_vips: WithheldVips,
+}
+
+/// See [`Plan::report`].
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ReportPlan {
+    /// What this node needs and does not have.
+    pub failed_checks: Vec<FailedCheck>,
     /// Problems of this node.
     pub node_errors: BTreeSet<NodeError>,
+    /// Interfaces of VIP groups that are used only because a Service requests them. Readiness does not depend on them.
+    pub requested_interfaces: BTreeSet<InterfaceName>,
+    /// The first addresses that the pools keep out of all elections and routes.
+    pub withheld_vips: WithheldVips,
 }
 
 impl Plan {
@@ -144,13 +185,17 @@ impl Plan {
     /// refuses the credentials.
     #[must_use]
     pub fn lacks_etcd(&self) -> bool {
-        self.failed_checks.iter().any(|check| matches!(check.need, Need::Etcd | Need::Credentials))
+        self.report
+            .failed_checks
+            .iter()
+            .any(|check| matches!(check.need, Need::Etcd | Need::Credentials))
     }
 
     /// Returns the routes for the peers of the settings, and for each peer of the ConfigMap.
     pub fn bgp_routes(&self) -> impl Iterator<Item = &Arc<Routes>> {
-        let named = self.named_peers.sessions.values().map(|session| &session.advertised.routes);
-        std::iter::once(&self.routes).chain(named)
+        let named =
+            self.routing.named_peers.sessions.values().map(|session| &session.advertised.routes);
+        std::iter::once(&self.routing.routes).chain(named)
     }
 
     /// Adds the annotations that this node writes to Services, whether they are announced or not.
@@ -161,7 +206,7 @@ impl Plan {
     ) {
         for (service, changes) in all {
             if config.update_status && !changes.is_empty() {
-                update_of(&mut self.status_updates, service).annotations.extend(changes);
+                update_of(&mut self.writes.status_updates, service).annotations.extend(changes);
             }
         }
     }

@@ -15,12 +15,12 @@ const MAX_LISTED_VIPS: usize = 3;
 /// them has discovered the other nodes, all owned addresses are installed, and the node has what it needs to serve them.
 #[must_use]
 pub fn not_ready_reason(state: &State, plan: &Plan) -> Option<String> {
-    let failed = plan.failed_checks.iter().filter(|check| check.is_blocking);
+    let failed = plan.report.failed_checks.iter().filter(|check| check.is_blocking);
     let mut reasons = Vec::from_iter(not_announcing_reason(state, plan));
     reasons.extend(failed.map(ToString::to_string));
     // The check of the sessions learns the peers from this plan, so its first result comes later.
     let has_session_result = state.health.access.contains_key(&Need::FirstSessions);
-    if reasons.is_empty() && !plan.peers.is_empty() && !has_session_result {
+    if reasons.is_empty() && !plan.routing.peers.is_empty() && !has_session_result {
         reasons.push("connecting to the BGP peers".to_owned());
     }
     (!reasons.is_empty()).then(|| reasons.join("; "))
@@ -31,19 +31,22 @@ fn not_announcing_reason(state: &State, plan: &Plan) -> Option<String> {
     if !lists.is_empty() {
         return Some(format!("initial sync not finished: {}", lists.join(", ")));
     }
-    if plan.candidate_for.contains_key(&Role::ControlPlane) && state.control_plane.is_none() {
+    if plan.election.candidate_for.contains_key(&Role::ControlPlane)
+        && state.control_plane.is_none()
+    {
         return Some("resolving the DNS name of the control plane".to_owned());
     }
     let errors =
-        plan.node_errors.iter().filter(|error| error.is_blocking()).map(ToString::to_string);
+        plan.report.node_errors.iter().filter(|error| error.is_blocking()).map(ToString::to_string);
     // Groups reached by routes need no election on a segment.
     let needs_election =
         |groups: &VipGroups| groups.is_empty() || groups.values().any(|group| !group.routed);
     let interfaces = plan
+        .election
         .vip_groups
         .iter()
         .filter(|(name, groups)| {
-            needs_election(groups) && !plan.requested_interfaces.contains(name)
+            needs_election(groups) && !plan.report.requested_interfaces.contains(name)
         })
         .map(|(interface, _)| interface);
     let unsettled = interfaces.filter(|interface| {
@@ -61,11 +64,12 @@ fn missing_vips(state: &State, plan: &Plan) -> Option<String> {
         .ownership
         .by_interface
         .iter()
-        .filter(|(name, _)| !plan.requested_interfaces.contains(name));
+        .filter(|(name, _)| !plan.report.requested_interfaces.contains(name));
     let owned = required.flat_map(|(interface, owned)| {
         let has_ipv6 = state.network.has_ipv6(interface);
         let vips = owned.groups.values().flat_map(move |group| {
-            let is_control_plane = plan.candidate_for.get(&Role::ControlPlane) == Some(&group.name);
+            let is_control_plane =
+                plan.election.candidate_for.get(&Role::ControlPlane) == Some(&group.name);
             group.vips.iter().filter(move |vip| vip.ip().is_ipv4() || has_ipv6 || is_control_plane)
         });
         vips.map(move |vip| (interface, *vip))

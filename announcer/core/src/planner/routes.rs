@@ -81,7 +81,7 @@ impl RoutedVips {
 
     /// Adds them to `plan`, on the interface for Services.
     pub(super) fn add_to(&self, plan: &mut Plan, state: &State, config: &Config) {
-        plan.attached_elsewhere = Arc::clone(&self.attached_elsewhere);
+        plan.kernel.attached_elsewhere = Arc::clone(&self.attached_elsewhere);
         // An interface that the settings need is reported as missing before the first Service comes.
         let is_needed = needs_interface(&Announcement::by_settings(config), config);
         if !is_needed && self.in_table.is_empty() && self.attached.is_empty() {
@@ -91,10 +91,11 @@ impl RoutedVips {
             Ok(interface) => {
                 let on_interface =
                     |vip: &Vip| InterfaceVip { interface: interface.clone(), vip: *vip };
-                plan.table_routes.extend(self.in_table.iter().map(on_interface));
-                Arc::make_mut(&mut plan.routed_vips).extend(self.attached.iter().map(on_interface));
+                plan.routing.table_routes.extend(self.in_table.iter().map(on_interface));
+                Arc::make_mut(&mut plan.kernel.routed_vips)
+                    .extend(self.attached.iter().map(on_interface));
             }
-            Err(error) => drop(plan.node_errors.insert(error)),
+            Err(error) => drop(plan.report.node_errors.insert(error)),
         }
     }
 }
@@ -127,7 +128,7 @@ fn add_served_group(
     let interface = match named_or_default_interface(group.interface, state, config) {
         Ok(interface) => interface,
         Err(error) => {
-            plan.node_errors.insert(error);
+            plan.report.node_errors.insert(error);
             return Vec::new();
         }
     };
@@ -135,14 +136,14 @@ fn add_served_group(
     let vips: Vec<_> = vips.filter(|vip| !control_plane::is_own_address(**vip, state)).collect();
     let interface_vip = |vip: &Vip| InterfaceVip { interface: interface.clone(), vip: *vip };
     if !config.arp {
-        Arc::make_mut(&mut plan.routed_vips).extend(vips.iter().copied().map(interface_vip));
+        Arc::make_mut(&mut plan.kernel.routed_vips).extend(vips.iter().copied().map(interface_vip));
     }
     // Connections that arrive before the address is configured would be rejected.
     let configured =
         vips.into_iter().filter(|vip| state.network.has_host_address(interface, vip.ip()));
     let configured: Vec<Vip> = configured.copied().collect();
     if config.routing_table.is_some() {
-        plan.table_routes.extend(configured.iter().map(interface_vip));
+        plan.routing.table_routes.extend(configured.iter().map(interface_vip));
     }
     configured
 }
@@ -161,7 +162,7 @@ pub(super) fn routes_incomplete(plan: &Plan, state: &State, config: &Config) -> 
     if !config.services || state.ownership.is_settled() {
         return false;
     }
-    let has_egress = !plan.egress.addresses.is_empty();
+    let has_egress = !plan.features.egress.addresses.is_empty();
     let all = Announcement::all(state, config);
     all.iter()
         .any(|announcement| announcement.has_routes() && (announcement.has_owner() || has_egress))

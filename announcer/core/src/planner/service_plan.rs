@@ -98,34 +98,34 @@ impl ServicePlan {
     pub(super) fn add_to(&mut self, plan: &mut Plan, inputs: &Inputs<'_>) -> PlannedGroups {
         let Inputs { all, state, config, .. } = inputs;
         if state.cluster.is_unknown_node(&config.node) && !state.shutting_down {
-            plan.node_errors.insert(NodeError::NodeUnknown(config.node.clone()));
+            plan.report.node_errors.insert(NodeError::NodeUnknown(config.node.clone()));
         }
         if let (TenantRules::WithoutPools, Some(key)) =
             (&state.cluster.tenant_rules, &config.tenant_pools)
         {
-            plan.node_errors.insert(NodeError::TenantPoolsMissing(key.clone()));
+            plan.report.node_errors.insert(NodeError::TenantPoolsMissing(key.clone()));
         }
-        plan.node_errors.extend(vips_of_nodes::node_errors(state, config));
+        plan.report.node_errors.extend(vips_of_nodes::node_errors(state, config));
         let vip_groups = self.groups.to_planned_groups(inputs);
         set_uplinks(&mut self.traffic_rules, &vip_groups, plan, inputs);
-        plan.traffic_rules = Arc::clone(&self.traffic_rules);
-        plan.label_changes =
-            node_labels::label_changes(&self.labels, state, config, &mut plan.node_errors);
+        plan.kernel.traffic_rules = Arc::clone(&self.traffic_rules);
+        plan.writes.label_changes =
+            node_labels::label_changes(&self.labels, state, config, &mut plan.report.node_errors);
         self.routed_vips.add_to(plan, state, config);
-        plan.status_updates = self.status_updates.clone();
+        plan.writes.status_updates = self.status_updates.clone();
         if self.owns_default_group && config.update_status && !state.shutting_down {
-            plan.status_updates.extend(leftovers::updates_of_other_types(all));
+            plan.writes.status_updates.extend(leftovers::updates_of_other_types(all));
         }
-        plan.follows_control_plane_lease =
+        plan.features.follows_control_plane_lease =
             self.owns_default_group && config.control_plane_sharing.is_some();
-        plan.probes = self.probes.clone();
-        plan.occupied_vips = Arc::clone(&self.occupied_vips);
-        plan.endpoint_checks = proxy_wait::plan_checks(state, config);
-        plan.warnings = Arc::clone(&self.warnings);
-        plan.withheld_vips = withheld::first_vips(&self.withheld);
-        plan.node_errors.extend(withheld::node_error(&self.withheld));
+        plan.features.probes = self.probes.clone();
+        plan.election.occupied_vips = Arc::clone(&self.occupied_vips);
+        plan.features.endpoint_checks = proxy_wait::plan_checks(state, config);
+        plan.writes.warnings = Arc::clone(&self.warnings);
+        plan.report.withheld_vips = withheld::first_vips(&self.withheld);
+        plan.report.node_errors.extend(withheld::node_error(&self.withheld));
         let vips = || self.vips().map(|(vip, _)| vip);
-        plan.node_errors.extend(unusable_peer_error(vips, state, config));
+        plan.report.node_errors.extend(unusable_peer_error(vips, state, config));
         vip_groups
     }
 

@@ -122,7 +122,7 @@ fn write_statuses(state: &mut PlannerState) -> Plan {
     let plan = plan(state, &config());
     let services: Vec<_> = state.common.cluster.services().cloned().collect();
     for mut service in services {
-        let Some(update) = plan.status_updates.get(&service.key) else { continue };
+        let Some(update) = plan.writes.status_updates.get(&service.key) else { continue };
         apply_update(&mut service, update);
         state.apply(Event::Cluster(ClusterEvent::ServiceUpdated(service)));
     }
@@ -146,7 +146,7 @@ fn has_overtaken_other_namespace(state: &PlannerState) -> bool {
 /// the status; if that was refused, the other addresses of the Service are written next.
 fn has_emptied_for_name(state: &PlannerState, written: &Plan) -> bool {
     state.common.cluster.services().any(|service| {
-        let update = written.status_updates.get(&service.key);
+        let update = written.writes.status_updates.get(&service.key);
         update.is_some_and(|update| update.ingress == Some(Vec::new()))
             && state.features.names.first_unresolved_name(service).is_some()
     })
@@ -172,7 +172,7 @@ fn plan_after(
 
 /// Returns the VIP groups on all interfaces.
 fn groups(plan: &Plan) -> impl Iterator<Item = &VipGroup> {
-    plan.vip_groups.values().flat_map(|groups| groups.values()).map(Arc::as_ref)
+    plan.election.vip_groups.values().flat_map(|groups| groups.values()).map(Arc::as_ref)
 }
 
 /// Returns the VIPs that this node owns, and that `is_wanted` accepts with their interface.
@@ -182,7 +182,7 @@ fn owned_vips(
     is_wanted: impl Fn(&InterfaceName, Vip) -> bool,
 ) -> BTreeSet<Vip> {
     let mut owned_vips = BTreeSet::new();
-    for (interface, vip_groups) in &plan.vip_groups {
+    for (interface, vip_groups) in &plan.election.vip_groups {
         for (id, group) in &**vip_groups {
             let Some(owned) = state.common.ownership.owned_group(interface, *id) else { continue };
             let both = group.vips.intersection(&owned.vips).copied();
@@ -205,7 +205,7 @@ fn vips_without_ipv6(plan: &Plan, state: &PlannerState) -> BTreeSet<Vip> {
 }
 
 fn has_warning(plan: &Plan, key: &ObjectKey, reason: Reason) -> bool {
-    let mut warnings = plan.warnings.get(key).into_iter().flat_map(|entry| &entry.warnings);
+    let mut warnings = plan.writes.warnings.get(key).into_iter().flat_map(|entry| &entry.warnings);
     warnings.any(|warning| warning.reason() == reason)
 }
 
@@ -216,7 +216,7 @@ proptest! {
     fn status_has_only_announced_vips_unless_ownerless(events in events()) {
         let state = state_after(events);
         let plan = plan(&state, &config());
-        for (key, update) in &plan.status_updates {
+        for (key, update) in &plan.writes.status_updates {
             let service = state.common.cluster.services().find(|service| service.key == *key).unwrap();
             prop_assert_eq!(&update.version, &service.version);
             prop_assert_ne!(update, &StatusUpdate::unchanged(service));
@@ -234,7 +234,7 @@ proptest! {
     fn only_the_announcing_node_writes_the_vip_host(events in events()) {
         let state = state_after(events);
         let plan = plan(&state, &config());
-        for (key, update) in &plan.status_updates {
+        for (key, update) in &plan.writes.status_updates {
             let Some(host) = &update.vip_host else { continue };
             prop_assert_eq!(&host.node, &config().node);
             let service = state.common.cluster.services().find(|service| service.key == *key).unwrap();
@@ -263,45 +263,47 @@ proptest! {
         let after = plan(&state, &config());
         // An address in the status needs no probe. A name that is not looked up yet stands for the addresses there,
         // and is looked up before others; one whose addresses are there is looked up rarely.
-        prop_assert!(after.probes.keys().all(|vip| before.probes.contains_key(vip)));
+        prop_assert!(after.features.probes.keys().all(|vip| before.features.probes.contains_key(vip)));
         // Direct server return is for the addresses in the status.
-        for (key, planned) in after.dsr.iter() {
+        for (key, planned) in after.features.dsr.iter() {
             let service = state.common.cluster.service(key).unwrap();
             prop_assert!(planned.vips.iter().all(|vip| service.has_in_status(*vip)));
         }
         // So are the scans for old UDP flows.
-        prop_assert!(after.udp_addresses.keys().all(|vip| reported(&state).contains(&vip.ip())));
+        prop_assert!(after.features.udp_addresses.keys().all(|vip| reported(&state).contains(&vip.ip())));
         // To DHCP, an address of a node that is in the status of a leased Service is no other host's.
-        let mut changed_hosts = after.dhcp.hosts.symmetric_difference(&before.dhcp.hosts);
+        let mut changed_hosts = after.features.dhcp.hosts.symmetric_difference(&before.features.dhcp.hosts);
         prop_assert!(changed_hosts.all(|ip| reported_before.contains(ip) || reported(&state).contains(ip)));
         let has_new_ingress =
-            |key: &_| before.status_updates.get(key).is_some_and(|update| update.ingress.is_some());
+            |key: &_| before.writes.status_updates.get(key).is_some_and(|update| update.ingress.is_some());
         let was_emptied = |key: &_| {
-            before.status_updates.get(key).is_some_and(|update| update.ingress == Some(Vec::new()))
+            before.writes.status_updates.get(key).is_some_and(|update| update.ingress == Some(Vec::new()))
         };
         let rewritten = state.common.cluster.services().filter(|service| has_new_ingress(&service.key));
         let rewritten: BTreeSet<Vip> = rewritten.flat_map(|service| state.vips_of(service)).collect();
-        let [after, expected] = [after, before.clone()].map(|mut plan| {
-            Arc::make_mut(&mut plan.warnings).retain(|key, _| !was_emptied(key));
-            Arc::make_mut(&mut plan.dsr).retain(|key, _| !has_new_ingress(key));
-            Arc::make_mut(&mut plan.udp_addresses).retain(|vip, _| !rewritten.contains(vip));
-            Arc::make_mut(&mut plan.dhcp).hosts.clear();
+        let [after, mut expected] = [after, before.clone()].map(|mut plan| {
+            Arc::make_mut(&mut plan.writes.warnings).retain(|key, _| !was_emptied(key));
+            Arc::make_mut(&mut plan.features.dsr).retain(|key, _| !has_new_ingress(key));
+            Arc::make_mut(&mut plan.features.udp_addresses).retain(|vip, _| !rewritten.contains(vip));
+            Arc::make_mut(&mut plan.features.dhcp).hosts.clear();
             // Egress learns from the name on a Service whether another node has its address.
-            for address in Arc::make_mut(&mut plan.egress).addresses.values_mut() {
+            for address in Arc::make_mut(&mut plan.features.egress).addresses.values_mut() {
                 Arc::make_mut(address).has_owner = true;
             }
-            plan.dns_names.all.sort();
-            plan.dns_names.frequent.clear();
-            Plan { probes: BTreeMap::new(), ..plan }
+            plan.features.dns_names.all.sort();
+            plan.features.dns_names.frequent.clear();
+            plan.features.probes.clear();
+            plan
         });
-        prop_assert_eq!(after, Plan { status_updates: BTreeMap::new(), ..expected });
+        expected.writes.status_updates.clear();
+        prop_assert_eq!(after, expected);
     }
 
     #[test]
     fn vip_is_in_one_group_on_one_interface(events in events()) {
         let plan = plan(&state_after(events), &config());
         let mut seen = BTreeSet::new();
-        let mut by_id = plan.vip_groups.values().flat_map(|groups| groups.iter());
+        let mut by_id = plan.election.vip_groups.values().flat_map(|groups| groups.iter());
         prop_assert!(by_id.all(|(id, group)| *id == GroupId::from(&group.name)));
         for group in groups(&plan) {
             for vip in &group.vips {
@@ -317,7 +319,7 @@ proptest! {
         let state = state_after(events);
         let other_config = Config { node: NodeName("n2".to_owned()), ..config() };
         let (here, there) = (plan(&state, &config()), plan(&state, &other_config));
-        prop_assert_eq!(here.vip_groups, there.vip_groups);
+        prop_assert_eq!(here.election.vip_groups, there.election.vip_groups);
     }
 
     #[test]
@@ -325,24 +327,15 @@ proptest! {
         let mut state = state_after(events);
         let before = plan(&state, &config());
         state.apply(Event::ShutdownRequested);
-        let Plan {
-            vip_groups, requested_interfaces, pool_gateways, health, failed_checks, candidate_for, incomplete, is_only_node, traffic_rules, dns_names, dhcp, dsr, egress, networks, ..
-        } = before;
+        let ElectionPlan { vip_groups, pool_gateways, health, candidate_for, is_only_node, .. } = before.election;
+        let FeaturePlans { dns_names, dhcp, dsr, egress, networks, .. } = before.features;
+        let ReportPlan { requested_interfaces, failed_checks, .. } = before.report;
         let expected = Plan {
-            vip_groups,
-            requested_interfaces,
-            pool_gateways,
-            health,
-            failed_checks,
-            candidate_for,
-            incomplete,
-            is_only_node,
-            traffic_rules,
-            dns_names,
-            dhcp,
-            dsr,
-            egress,
-            networks,
+            incomplete: before.incomplete,
+            election: ElectionPlan { vip_groups, pool_gateways, health, candidate_for, is_only_node, ..Default::default() },
+            kernel: KernelPlan { traffic_rules: before.kernel.traffic_rules, ..Default::default() },
+            features: FeaturePlans { dns_names, dhcp, dsr, egress, networks, ..Default::default() },
+            report: ReportPlan { requested_interfaces, failed_checks, ..Default::default() },
             ..Plan::default()
         };
         prop_assert_eq!(plan(&state, &config()), expected);
@@ -358,10 +351,10 @@ fn configured_interface_needs_no_default_route() {
         .collect();
     let state = state_after(start);
     let without = plan(&state, &config());
-    assert_eq!(without.node_errors, BTreeSet::from([NodeError::NoDefaultRoute]));
-    assert_eq!(without.vip_groups, BTreeMap::new());
+    assert_eq!(without.report.node_errors, BTreeSet::from([NodeError::NoDefaultRoute]));
+    assert_eq!(without.election.vip_groups, BTreeMap::new());
     let config = Config { services_interface: Some(named.clone()), ..config() };
     let plan = plan(&state, &config);
-    assert_eq!(plan.node_errors, BTreeSet::new());
-    assert!(plan.vip_groups.keys().eq([&named]));
+    assert_eq!(plan.report.node_errors, BTreeSet::new());
+    assert!(plan.election.vip_groups.keys().eq([&named]));
 }

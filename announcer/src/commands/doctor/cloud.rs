@@ -36,7 +36,7 @@ pub(super) async fn ask_cloud(
             Ok(session) => session,
             Err(error) => return Some(CloudFacts { error: Some(error), ..CloudFacts::default() }),
         };
-    let groups = plan.vip_groups.values().flat_map(|groups| groups.values());
+    let groups = plan.election.vip_groups.values().flat_map(|groups| groups.values());
     let vips: BTreeSet<Vip> = groups
         .flat_map(|group| &group.vips)
         .copied()

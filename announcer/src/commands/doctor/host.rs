@@ -162,15 +162,19 @@ pub(super) async fn missing_features(
 ) -> Option<Vec<KernelFeature>> {
     use KernelFeature::{Counters, Duplication, MacTranslation, Redirects, SetDeletion};
     let config = &daemon_config.planner;
-    let uses_arp = config.arp || plan.vip_groups.values().any(|groups| has_layer2_group(groups));
+    let uses_arp =
+        config.arp || plan.election.vip_groups.values().any(|groups| has_layer2_group(groups));
     let has_fence = uses_arp && daemon_config.hello.interval.is_some();
     let has_balancer = !daemon_config.load_balancers.is_empty();
     let will_filter = config.services && config.port_filter && config.arp;
-    let has_filter = will_filter || plan.traffic_rules.needs_port_filter();
+    let has_filter = will_filter || plan.kernel.traffic_rules.needs_port_filter();
     let used = [
-        (plan.dhcp.leases.values().any(|lease| !lease.spec.uses_node_mac), &[MacTranslation][..]),
+        (
+            plan.features.dhcp.leases.values().any(|lease| !lease.spec.uses_node_mac),
+            &[MacTranslation][..],
+        ),
         (daemon_config.keeps_connections(), &[Duplication]),
-        (config.dsr || !plan.dsr.is_empty(), &[KernelFeature::Steering]),
+        (config.dsr || !plan.features.dsr.is_empty(), &[KernelFeature::Steering]),
         (has_balancer, &[Redirects, KernelFeature::RouteTypes, Counters]),
     ];
     let used: Vec<_> = used

@@ -89,7 +89,9 @@ fn gateway_of_a_pool_stands_in_for_the_default_route() {
 #[test]
 fn address_announced_by_a_route_needs_a_default_route_too() {
     let mut plan = Plan::default();
-    plan.table_routes.insert(InterfaceVip { interface: eth0(), vip: VIP6.parse().unwrap() });
+    plan.routing
+        .table_routes
+        .insert(InterfaceVip { interface: eth0(), vip: VIP6.parse().unwrap() });
     let facts = healthy().after([default_routes(&[Family::V4])]);
     let findings = host::findings(&facts, &plan, &[]);
     assert!(findings.iter().any(|finding| finding.check == "defaultRoute"), "{findings:#?}");

@@ -57,7 +57,9 @@ fn listed() -> PlannerState {
 }
 
 fn wanted() -> Plan {
-    Plan { vip_groups: BTreeMap::from([(interface(), Arc::default())]), ..Plan::default() }
+    let mut plan = Plan::default();
+    plan.election.vip_groups.insert(interface(), Arc::default());
+    plan
 }
 
 fn readiness(state: &PlannerState, plan: &Plan) -> String {
@@ -89,7 +91,8 @@ fn pending_dns_lookup_blocks_readiness() {
     let mut state = listed();
     let name = GroupName("control-plane:kube-system/plndr-cp-lock#api.example".to_owned());
     let takes = BTreeMap::from([(Role::ControlPlane, name)]);
-    let plan = Plan { candidate_for: takes, ..Plan::default() };
+    let mut plan = Plan::default();
+    plan.election.candidate_for = takes;
     assert_eq!(readiness(&state, &plan), "resolving the DNS name of the control plane");
     state.apply(Event::ControlPlaneAddressesResolved(BTreeSet::new()));
     assert_eq!(readiness(&state, &plan), "ready");
@@ -111,7 +114,11 @@ fn uninstalled_owned_address_blocks_readiness() {
 #[test]
 fn interface_error_blocks_readiness_but_label_error_does_not() {
     let state = listed();
-    let complain = |complaint| Plan { node_errors: BTreeSet::from([complaint]), ..Plan::default() };
+    let complain = |complaint| {
+        let mut plan = Plan::default();
+        plan.report.node_errors.insert(complaint);
+        plan
+    };
     let reason = readiness(&state, &complain(NodeError::InterfaceMissing("eth7".to_owned())));
     assert!(reason.contains("eth7 not found"), "{reason}");
     for harmless in [

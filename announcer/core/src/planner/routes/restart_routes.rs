@@ -45,7 +45,7 @@ pub(crate) fn find(plan: &Plan, control_plane: &[Vip], inputs: &Inputs<'_>) -> R
         kept.vips.extend(control_plane);
     }
 
-    for (id, group) in plan.vip_groups.values().flat_map(|groups| groups.iter()) {
+    for (id, group) in plan.election.vip_groups.values().flat_map(|groups| groups.iter()) {
         let may_stay = match group.role {
             Role::ControlPlane => keeps_control_plane && elects_control_plane,
             Role::Services => group.vips.iter().all(|vip| {

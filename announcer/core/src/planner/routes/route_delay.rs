@@ -28,13 +28,13 @@ impl FirstRouteDelay {
     pub(crate) fn hold_back(&mut self, plan: &mut Plan, now: Time) {
         let Some(delay) = self.delay else { return };
         // Layer 2 addresses need no rules before their routes, because routers have one next hop for them.
-        let has_rings = !plan.traffic_rules.routed.is_empty();
+        let has_rings = !plan.kernel.traffic_rules.routed.is_empty();
         if plan.incomplete {
             (self.earlier, self.ends_at) =
-                ((Arc::clone(&plan.routes), plan.table_routes.clone()), None);
+                ((Arc::clone(&plan.routing.routes), plan.routing.table_routes.clone()), None);
         } else if has_rings && now < *self.ends_at.get_or_insert(now + delay) {
-            (plan.routes, plan.table_routes) = self.earlier.clone();
-            for session in plan.named_peers.sessions.values_mut() {
+            (plan.routing.routes, plan.routing.table_routes) = self.earlier.clone();
+            for session in plan.routing.named_peers.sessions.values_mut() {
                 session.advertised.routes = Arc::default();
             }
         } else {
@@ -63,16 +63,13 @@ mod tests {
         let mut delay = FirstRouteDelay::new(Some(Duration::from_secs(1)));
         let mut announced = |seconds, incomplete, count: u8| {
             let route = |n| (format!("192.0.2.{n}/32").parse().unwrap(), Default::default());
-            let mut plan = Plan {
-                incomplete,
-                routes: Arc::new((0..count).map(route).collect()),
-                ..Plan::default()
-            };
-            Arc::make_mut(&mut plan.traffic_rules)
+            let mut plan = Plan { incomplete, ..Plan::default() };
+            plan.routing.routes = Arc::new((0..count).map(route).collect());
+            Arc::make_mut(&mut plan.kernel.traffic_rules)
                 .routed
                 .insert("192.0.2.1".parse().unwrap(), true);
             delay.hold_back(&mut plan, Time::at(Duration::from_secs(seconds)));
-            (plan.routes.len(), delay.next_timeout().map(|at| at.since_start().as_secs()))
+            (plan.routing.routes.len(), delay.next_timeout().map(|at| at.since_start().as_secs()))
         };
         assert_eq!(announced(0, true, 1), (1, None));
         assert_eq!(announced(5, false, 3), (1, Some(6)));

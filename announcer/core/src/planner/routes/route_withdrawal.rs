@@ -24,12 +24,12 @@ impl RouteDrain {
     /// Removes the routes from `plan`, made at `now`, that have drained for long enough.
     pub(crate) fn withdraw_drained(&mut self, plan: &mut Plan, now: Time) {
         self.planned_at = now;
-        let sessions = &mut plan.named_peers.sessions;
+        let sessions = &mut plan.routing.named_peers.sessions;
         self.since.retain(|prefix, _| {
-            plan.draining_routes.contains(prefix)
+            plan.routing.draining_routes.contains(prefix)
                 || sessions.values().any(|session| session.advertised.draining.contains(prefix))
         });
-        self.remove_drained(&mut plan.routes, &plan.draining_routes, now);
+        self.remove_drained(&mut plan.routing.routes, &plan.routing.draining_routes, now);
         for session in sessions.values_mut() {
             self.remove_drained(&mut session.advertised.routes, &session.advertised.draining, now);
         }
@@ -73,7 +73,8 @@ impl StaleRouteHold {
             return false;
         }
         self.synced_since.get_or_insert(now);
-        self.settled_since = (!plan.routes_incomplete).then(|| self.settled_since.unwrap_or(now));
+        self.settled_since =
+            (!plan.routing.routes_incomplete).then(|| self.settled_since.unwrap_or(now));
         self.expired |= self.ends_at().is_some_and(|ends_at| now >= ends_at);
         self.expired
     }
@@ -109,9 +110,10 @@ mod tests {
             draining.iter().map(|prefix| prefix.parse().unwrap()).collect();
         let routes =
             Arc::new(prefixes.iter().map(|prefix| (*prefix, Default::default())).collect());
-        let mut plan = Plan { routes, draining_routes: prefixes, ..Plan::default() };
+        let mut plan = Plan::default();
+        (plan.routing.routes, plan.routing.draining_routes) = (routes, prefixes);
         drain.withdraw_drained(&mut plan, at(seconds));
-        (plan.routes.keys().map(ToString::to_string).collect(), drain.next_timeout())
+        (plan.routing.routes.keys().map(ToString::to_string).collect(), drain.next_timeout())
     }
 
     #[test]
@@ -139,7 +141,9 @@ mod tests {
     }
 
     fn plan(incomplete: bool, routes_incomplete: bool) -> Plan {
-        Plan { incomplete, routes_incomplete, ..Plan::default() }
+        let mut plan = Plan { incomplete, ..Plan::default() };
+        plan.routing.routes_incomplete = routes_incomplete;
+        plan
     }
 
     /// Returns the index of the first plan after which stale routes may go; one plan a second.

@@ -33,7 +33,8 @@ pub(crate) fn find(plan: &Plan, inputs: &Inputs<'_>) -> ShutdownResets {
             continue;
         }
         for vip in eligible.vips() {
-            if !plan.sole_vips.contains(&vip) && is_served_by_any(eligible.nodes_for(vip), &others)
+            if !plan.routing.sole_vips.contains(&vip)
+                && is_served_by_any(eligible.nodes_for(vip), &others)
             {
                 resets.addresses.entry(vip).or_default().remote_pods.extend(&pods);
             }
@@ -47,7 +48,7 @@ pub(crate) fn find(plan: &Plan, inputs: &Inputs<'_>) -> ShutdownResets {
 }
 
 fn add_groups(resets: &mut ShutdownResets, plan: &Plan, config: &Config) {
-    for (interface, groups) in &plan.vip_groups {
+    for (interface, groups) in &plan.election.vip_groups {
         for (id, group) in groups.iter() {
             for vip in &group.vips {
                 let Some(address) = resets.addresses.get_mut(vip) else { continue };
@@ -92,8 +93,8 @@ fn remote_pods(service: &ServiceKey, state: &State, config: &Config) -> BTreeSet
 /// another daemon, and only the interface for Services shows where they are.
 fn uplinks(plan: &Plan, state: &State, config: &Config) -> BTreeSet<u32> {
     let network = &state.network;
-    let peers: Vec<PeerName> = plan.peers.iter().map(|peer| peer.name.clone()).collect();
-    let names = plan.vip_groups.keys().chain(&config.services_interface);
+    let peers: Vec<PeerName> = plan.routing.peers.iter().map(|peer| peer.name.clone()).collect();
+    let names = plan.election.vip_groups.keys().chain(&config.services_interface);
     let named = names.filter_map(|name| network.interface(name));
     named.chain(network.interfaces_to_routers(&peers)).map(|interface| interface.index).collect()
 }

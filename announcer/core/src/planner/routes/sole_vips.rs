@@ -24,8 +24,8 @@ pub(crate) fn find(plan: &Plan, inputs: &Inputs<'_>) -> BTreeSet<Vip> {
 
     // An owner hands over by hellos. Other nodes wait for the Lease, which is released after the routes are withdrawn.
     let mut others: BTreeSet<&NodeName> = state.cluster.once_heard_nodes().keys().collect();
-    others.retain(|name| can_replace_this_node(name, plan.health.services, inputs));
-    for (interface, groups) in &plan.vip_groups {
+    others.retain(|name| can_replace_this_node(name, plan.election.health.services, inputs));
+    for (interface, groups) in &plan.election.vip_groups {
         let mut neighbors = others.clone();
         neighbors.retain(|name| state.cluster.was_heard_on(name, interface));
         for (id, group) in groups.iter() {
@@ -44,7 +44,7 @@ pub(crate) fn find(plan: &Plan, inputs: &Inputs<'_>) -> BTreeSet<Vip> {
 
     // Without an election, nodes of other segments have their routes already.
     for node in state.cluster.nodes() {
-        if can_replace_this_node(&node.name, plan.health.services, inputs)
+        if can_replace_this_node(&node.name, plan.election.health.services, inputs)
             && may_run_announcer(&node.name, inputs)
         {
             others.insert(&node.name);

@@ -53,7 +53,7 @@ pub(crate) fn set_uplinks(
     let mut uplinks = BTreeSet::new();
     if !rules.restricted_ports.is_empty() {
         let with_vips = groups.by_interface.keys().chain(&config.services_interface);
-        let peers = Vec::from_iter(plan.peers.iter().map(|peer| peer.name.clone()));
+        let peers = Vec::from_iter(plan.routing.peers.iter().map(|peer| peer.name.clone()));
         uplinks = port_filter::planning::uplinks(with_vips, &peers, state, config);
     }
     if rules.uplinks != uplinks {

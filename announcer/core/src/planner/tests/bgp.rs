@@ -36,7 +36,7 @@ pub(in crate::planner) fn config_for_all_nodes() -> Config {
 }
 
 fn prefixes(plan: &Plan) -> BTreeSet<ipnet::IpNet> {
-    plan.routes.keys().copied().collect()
+    plan.routing.routes.keys().copied().collect()
 }
 
 /// State of a node with `addresses` on its interface; the flag marks temporary ones.
@@ -74,7 +74,7 @@ fn session(
     let PeerSource::Configured(peers) = &mut bgp.peers else { panic!("{:?}", bgp.peers) };
     peers[0].name = PeerName::Address(peer.parse().unwrap());
     peers[0].next_hops = next_hops;
-    plan(state, &config).peers.remove(0)
+    plan(state, &config).routing.peers.remove(0)
 }
 
 #[test]
@@ -186,8 +186,8 @@ proptest! {
         let before = plan(&state, &config_for_all_nodes());
         state.apply(Event::ShutdownRequested);
         let leaving = plan(&state, &config_for_all_nodes());
-        prop_assert_eq!((leaving.peers, leaving.routes), (before.peers, before.routes));
-        prop_assert_eq!(leaving.routed_vips, before.routed_vips);
+        prop_assert_eq!((leaving.routing.peers, leaving.routing.routes), (before.routing.peers, before.routing.routes));
+        prop_assert_eq!(leaving.kernel.routed_vips, before.kernel.routed_vips);
     }
 
     #[test]
@@ -204,10 +204,10 @@ proptest! {
         let healthier = Event::Ownership(OwnershipEvent::OwnershipChanged(BTreeMap::from([(interface, here)])));
         let draining = plan_after(&mut planner, 10, [healthier, unrelated()]);
         prop_assert_eq!(&prefixes(&draining), &before);
-        let is_draining = |prefix| draining.routes.get(prefix).is_some_and(|route| **route == route.with_graceful_shutdown());
-        prop_assert!(draining.draining_routes.iter().all(is_draining));
+        let is_draining = |prefix| draining.routing.routes.get(prefix).is_some_and(|route| **route == route.with_graceful_shutdown());
+        prop_assert!(draining.routing.draining_routes.iter().all(is_draining));
         let after = prefixes(&plan_after(&mut planner, 12, [unrelated()]));
-        prop_assert_eq!(&before - &after, draining.draining_routes);
+        prop_assert_eq!(&before - &after, draining.routing.draining_routes);
         prop_assert!(before.difference(&after).all(|prefix| there.contains(prefix)));
     }
 }

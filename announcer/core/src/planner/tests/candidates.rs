@@ -62,7 +62,7 @@ fn group_and_report_have_the_preferred_candidates() {
     apply(&mut state, ClusterEvent::ServiceUpdated(web));
 
     let plan = plan(&state, &config());
-    let mut groups = plan.vip_groups.values().flat_map(|groups| groups.values());
+    let mut groups = plan.election.vip_groups.values().flat_map(|groups| groups.values());
     let group = groups.find(|group| !group.vips.is_empty()).unwrap();
     assert_eq!(*group.preferred_nodes, BTreeSet::from([NodeName("n2".to_owned())]));
 
@@ -161,7 +161,7 @@ fn groups_that_are_added_one_by_one_share_their_candidates() {
         latest = next_plan(&mut service_plan, &state, &config);
     }
     let mut maps = Vec::new();
-    for group in latest.vip_groups.values().flat_map(|groups| groups.values()) {
+    for group in latest.election.vip_groups.values().flat_map(|groups| groups.values()) {
         if let EligibleNodes::Only(nodes) = &group.nodes {
             maps.push(nodes);
         }
@@ -187,7 +187,7 @@ fn address_outside_the_subnet_of_the_nodes_starts_the_exchange() {
         let web = service("web", address);
         state.apply(endpoint(&web));
         apply(&mut state, ClusterEvent::ServiceUpdated(web));
-        let groups = plan(&state, &config()).vip_groups;
+        let groups = plan(&state, &config()).election.vip_groups;
         let waits_for_others = match plan_subnets(&groups, &state.common, &config()) {
             SubnetPlan::Exchange(own) => Some(own.waits_for_others),
             SubnetPlan::Off | SubnetPlan::Undecided => None,
@@ -226,7 +226,7 @@ fn exchange_goes_on_when_it_leaves_this_node_no_interface_for_a_service() {
     state.apply(endpoint(&web));
     apply(&mut state, ClusterEvent::ServiceUpdated(web));
     let exchanges = |state: &PlannerState| {
-        let groups = plan(state, &config()).vip_groups;
+        let groups = plan(state, &config()).election.vip_groups;
         matches!(plan_subnets(&groups, &state.common, &config()), SubnetPlan::Exchange(_))
     };
     assert!(exchanges(&state));

@@ -63,7 +63,7 @@ fn address_does_not_wait_for_cluster() {
     assert!(plan.incomplete, "Services may follow");
     let group = groups(&plan).next().unwrap();
     assert_eq!(group.name.0, "control-plane:kube-system/plndr-cp-lock#api.example.com");
-    assert_eq!(plan.health.control_plane, NodeHealth::DOWN);
+    assert_eq!(plan.election.health.control_plane, NodeHealth::DOWN);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn unhealthy_peer_stays_eligible_in_a_cloud_only() {
         let plan = plan(&state, &config);
         let group = groups(&plan).find(|group| group.role == Role::ControlPlane).unwrap();
         assert_eq!(matches!(group.nodes, EligibleNodes::All), routed_by_cloud);
-        assert_eq!(plan.peer_vips[0].1.needs_member, routed_by_cloud);
+        assert_eq!(plan.election.peer_vips[0].1.needs_member, routed_by_cloud);
     }
 }
 
@@ -104,17 +104,17 @@ fn all_resolved_addresses_are_one_group() {
     let config = control_plane_config();
     let mut state = state_after(interface_events());
     let before = plan(&state, &config);
-    assert_eq!((before.node_errors, before.vip_groups.len()), (BTreeSet::new(), 0));
+    assert_eq!((before.report.node_errors, before.election.vip_groups.len()), (BTreeSet::new(), 0));
     state.apply(Event::ControlPlaneAddressesResolved(BTreeSet::new()));
     let unresolved = plan(&state, &config);
     let error = NodeError::NoControlPlaneAddress("api.example.com".to_owned());
-    assert_eq!(unresolved.node_errors, BTreeSet::from([error]));
-    assert!(unresolved.vip_groups.is_empty());
+    assert_eq!(unresolved.report.node_errors, BTreeSet::from([error]));
+    assert!(unresolved.election.vip_groups.is_empty());
     let found = BTreeSet::from([vip("192.0.2.40"), vip("2001:db8::40")]);
     state.apply(Event::ControlPlaneAddressesResolved(found.clone()));
     let after = plan(&state, &config);
     assert_eq!(
-        (addresses(&after, Role::ControlPlane), after.node_errors),
+        (addresses(&after, Role::ControlPlane), after.report.node_errors),
         (found, BTreeSet::new())
     );
 }
@@ -139,7 +139,7 @@ fn host_address_is_rejected_and_not_announced() {
     let plan = plan(&state, &control_plane_config());
     assert_eq!(addresses(&plan, Role::ControlPlane), BTreeSet::from([vip("192.0.2.40")]));
     assert_eq!(
-        plan.node_errors,
+        plan.report.node_errors,
         BTreeSet::from([NodeError::ControlPlaneAddressIsLocal(vip("192.0.2.11"))])
     );
 }
@@ -150,7 +150,8 @@ fn group_name_ignores_address_order() {
     let group_name_for = |names: &[ControlPlaneAddress]| {
         let mut config = control_plane_config();
         config.control_plane.as_mut().unwrap().addresses = names.to_vec();
-        plan(&state_after(interface_events()), &config).candidate_for[&Role::ControlPlane].clone()
+        plan(&state_after(interface_events()), &config).election.candidate_for[&Role::ControlPlane]
+            .clone()
     };
     assert_eq!(group_name_for(&names), group_name_for(&[names[1].clone(), names[0].clone()]));
     assert_ne!(group_name_for(&names), group_name_for(&names[1..]));
@@ -164,10 +165,13 @@ fn node_health_follows_the_local_api_server() {
     {
         let node_health = api_server_health.node_health();
         state.apply(Event::Health(HealthEvent::ServerHealthChanged(api_server_health)));
-        let health = plan(&state, &control_plane_config()).health;
+        let health = plan(&state, &control_plane_config()).election.health;
         assert_eq!((health.control_plane, health.services), (node_health, NodeHealth::HEALTHY));
     }
-    assert_eq!(plan(&state_after(start()), &config()).health.control_plane, NodeHealth::HEALTHY);
+    assert_eq!(
+        plan(&state_after(start()), &config()).election.health.control_plane,
+        NodeHealth::HEALTHY
+    );
 }
 
 proptest! {
@@ -180,7 +184,7 @@ proptest! {
         let (services, control_plane) =
             (addresses(&plan, Role::Services), addresses(&plan, Role::ControlPlane));
         prop_assert!(services.is_disjoint(&control_plane));
-        prop_assert!(!plan.status_updates.values().filter_map(|update| update.ingress.as_ref()).flatten().any(
+        prop_assert!(!plan.writes.status_updates.values().filter_map(|update| update.ingress.as_ref()).flatten().any(
             |entry| entry.ip == vip("192.0.2.10").ip()
         ));
     }
@@ -189,10 +193,10 @@ proptest! {
     fn groups_of_services_do_not_depend_on_the_control_plane(events in events()) {
         let state = state_after(events);
         let mut both = plan(&state, &control_plane_config());
-        for groups in both.vip_groups.values_mut() {
+        for groups in both.election.vip_groups.values_mut() {
             Arc::make_mut(groups).retain(|_, group| group.role == Role::Services);
         }
-        both.vip_groups.retain(|_, groups| !groups.is_empty());
-        prop_assert_eq!(both.vip_groups, plan(&state, &config()).vip_groups);
+        both.election.vip_groups.retain(|_, groups| !groups.is_empty());
+        prop_assert_eq!(both.election.vip_groups, plan(&state, &config()).election.vip_groups);
     }
 }

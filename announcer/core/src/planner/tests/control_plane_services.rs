@@ -58,8 +58,8 @@ fn service_gets_the_status_in_one_write_and_is_in_no_group() {
     assert!(fixture.web.has_in_status(VIP.parse().unwrap()));
     assert_eq!(fixture.web.control_plane_vips(), [VIP.parse().unwrap()]);
     let plan = plan(&fixture.planner.state, &services_only());
-    assert!(groups(&plan).all(|group| group.vips.is_empty()), "{:?}", plan.vip_groups);
-    assert!(!plan.traffic_rules.needs_port_filter(), "{:?}", plan.traffic_rules);
+    assert!(groups(&plan).all(|group| group.vips.is_empty()), "{:?}", plan.election.vip_groups);
+    assert!(!plan.kernel.traffic_rules.needs_port_filter(), "{:?}", plan.kernel.traffic_rules);
 
     fixture.input(lease_read("n3", &[7443]));
     assert_eq!(fixture.run(60), 0, "a failover of the control plane costs no write");
@@ -70,7 +70,7 @@ fn source_ranges_hold_for_the_ports_of_the_service_alone() {
     let mut web = ingress();
     web.options.source_ranges = SourceRanges::parse(&[], Some("10.0.0.0/8")).map(Box::new);
     let fixture = settled(services_only(), web);
-    let rules = plan(&fixture.planner.state, &services_only()).traffic_rules;
+    let rules = plan(&fixture.planner.state, &services_only()).kernel.traffic_rules;
     let restricted = &rules.restricted_ports[&VIP.parse().unwrap()];
     assert_eq!(*restricted[0].ports, [ServicePort::tcp(443)]);
     assert!(rules.open_ports.is_empty(), "{rules:?}");

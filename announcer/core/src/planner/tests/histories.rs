@@ -121,7 +121,7 @@ impl Step {
                 vec![updated(service)]
             }
             Self::FollowPlan(groups) => {
-                let writes = plan.status_updates.iter().filter_map(|(key, update)| {
+                let writes = plan.writes.status_updates.iter().filter_map(|(key, update)| {
                     let mut service = cluster.service(key)?.clone();
                     apply_update(&mut service, update);
                     Some(updated(service))
@@ -129,11 +129,11 @@ impl Step {
                 writes.chain(own_groups(plan, *groups, planner.state())).collect()
             }
             Self::Probe(answers) => {
-                let results = plan.probes.keys().map(|vip| (*vip, *answers));
+                let results = plan.features.probes.keys().map(|vip| (*vip, *answers));
                 vec![Event::Ownership(OwnershipEvent::AddressesProbed(results.collect()))]
             }
             Self::DhcpFails => {
-                let statuses = plan.dhcp.leases.values().map(|lease| {
+                let statuses = plan.features.dhcp.leases.values().map(|lease| {
                     let status = LeaseStatus {
                         addresses: Vec::new(),
                         record: DhcpLeaseRecord::empty(&lease.spec).into(),
@@ -152,7 +152,7 @@ impl Step {
 fn own_groups(plan: &Plan, chosen: u8, state: &PlannerState) -> [Event; 2] {
     let common = &state.common;
     let (mut ownership, mut announced) = (BTreeMap::new(), BTreeSet::new());
-    for (interface, groups) in &plan.vip_groups {
+    for (interface, groups) in &plan.election.vip_groups {
         let mut owned = BTreeMap::new();
         for ((id, group), _) in groups.iter().zip(0..8).filter(|(_, bit)| chosen >> bit & 1 == 1) {
             let mut vips = group.l2_vips().clone();

@@ -93,7 +93,7 @@ impl Node {
     fn step(&mut self) -> Plan {
         let plan = plan(&self.state, &self.config);
         let (mut ownership, mut announced) = (BTreeMap::new(), BTreeSet::new());
-        for (name, groups) in &plan.vip_groups {
+        for (name, groups) in &plan.election.vip_groups {
             let has_carrier = self.state.common.network.interface(name).unwrap().carrier;
             let eligible = groups.iter().filter(|(_, group)| {
                 has_carrier && group.nodes.health_of(&self.config.node).is_some()
@@ -120,9 +120,9 @@ impl Node {
         }
         self.state.apply(Event::Ownership(OwnershipEvent::OwnershipChanged(ownership)));
         self.state.apply(Event::Ownership(OwnershipEvent::AnnouncedVipsChanged(announced)));
-        let free = plan.probes.keys().map(|vip| (*vip, false));
+        let free = plan.features.probes.keys().map(|vip| (*vip, false));
         self.state.apply(Event::Ownership(OwnershipEvent::AddressesProbed(free.collect())));
-        for (key, update) in &plan.status_updates {
+        for (key, update) in &plan.writes.status_updates {
             let mut service = self.state.common.cluster.service(key).unwrap().clone();
             apply_update(&mut service, update);
             self.state.apply(Event::Cluster(ClusterEvent::ServiceUpdated(service)));
@@ -132,7 +132,7 @@ impl Node {
 
     fn settle(&mut self) -> Plan {
         let last = (0..8).map(|_| self.step()).last().unwrap();
-        assert_eq!(last.status_updates, BTreeMap::new(), "the status does not come to rest");
+        assert_eq!(last.writes.status_updates, BTreeMap::new(), "the status does not come to rest");
         last
     }
 
@@ -153,20 +153,21 @@ impl Node {
             .filter(|service| &*service.key.namespace == "shop" && !service.ingress.is_empty());
         let served = |service: &Service| {
             let mut all = plan
+                .election
                 .vip_groups
                 .iter()
                 .flat_map(|(name, groups)| groups.values().map(move |group| (name, group)));
             let group = all.find(|(_, group)| group.services.contains(&service.key));
             let vips = service.ingress.iter().map(|ingress| Vip::new(ingress.ip).unwrap());
             let vips = vips.filter(|_| announced.contains(&&service.key.to_string()));
-            let rules = &plan.traffic_rules;
+            let rules = &plan.kernel.traffic_rules;
             Served {
                 place: group
                     .map(|(name, group)| (name.clone(), group.name.clone(), group.nodes.clone())),
                 status: (service.ingress.clone(), service.shared_addresses().to_vec()),
                 routes: vips
                     .clone()
-                    .map(|vip| plan.routes.get(&vip.ip().into()).cloned())
+                    .map(|vip| plan.routing.routes.get(&vip.ip().into()).cloned())
                     .collect(),
                 is_flushed: vips.clone().map(|vip| rules.flush_conntrack.contains(&vip)).collect(),
                 is_open: vips

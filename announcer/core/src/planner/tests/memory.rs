@@ -65,7 +65,7 @@ fn vip_host_is_written_once_per_epoch_and_address_if_wrong() {
     let web = service("web", "192.0.2.1");
     let update = |planner: &mut Planner, events: Vec<Event>| {
         let mut plan = plan_after(planner, 1, events);
-        let update = plan.status_updates.remove(&web.key);
+        let update = plan.writes.status_updates.remove(&web.key);
         update.map(|update| (update.ingress.is_some(), update.vip_host.map(|host| host.epoch.0)))
     };
     assert_eq!(update(&mut planner, owned(&web, 7).into()), Some((true, Some(7))));
@@ -95,12 +95,12 @@ fn name_of_a_former_owner_is_replaced_once_that_node_is_heard_again() {
     let mut events = Vec::from(owned(&web, 7));
     events.push(Event::Cluster(ClusterEvent::VipHostWritten(web.key.clone(), Epoch(7))));
     let plan = plan_after(&mut planner, 1, events);
-    assert_eq!(plan.status_updates[&web.key].vip_host, None, "it may be on another segment");
+    assert_eq!(plan.writes.status_updates[&web.key].vip_host, None, "it may be on another segment");
     let n2 = types::kubernetes::NodeName("n2".to_owned());
     let heard = [(n2, [InterfaceName("eth0".to_owned())].into())].into();
     let event = Event::Cluster(ClusterEvent::HeardNodesChanged(heard));
     let plan = plan_after(&mut planner, 2, vec![event]);
-    assert!(plan.status_updates[&web.key].vip_host.is_some());
+    assert!(plan.writes.status_updates[&web.key].vip_host.is_some());
 }
 
 #[test]
@@ -116,10 +116,12 @@ fn bgp_identifier_stays_when_its_address_goes() {
     };
     let known =
         start().into_iter().chain([Event::Network(NetworkEvent::AddressUpdated(address.clone()))]);
-    let before = plan_after(&mut planner, 0, known).peers;
+    let before = plan_after(&mut planner, 0, known).routing.peers;
     assert_eq!(before[0].router_id, RouterId("192.0.2.11".parse().unwrap()));
     let after =
-        plan_after(&mut planner, 1, [Event::Network(NetworkEvent::AddressRemoved(address))]).peers;
+        plan_after(&mut planner, 1, [Event::Network(NetworkEvent::AddressRemoved(address))])
+            .routing
+            .peers;
     assert_eq!(after[0].router_id, before[0].router_id);
 }
 
@@ -188,7 +190,8 @@ fn name_is_looked_up_often_only_by_the_owner_or_until_the_status_agrees() {
         for event in events {
             planner.handle_input(at(second * 1_000), event);
         }
-        let names = planner.handle_timeout(at(second * 1_000 + 500)).pop().unwrap().dns_names;
+        let names =
+            planner.handle_timeout(at(second * 1_000 + 500)).pop().unwrap().features.dns_names;
         assert_eq!((names.all.len(), names.frequent.len()), (1, is_frequent.into()), "{why}");
     }
 }

@@ -21,8 +21,8 @@ fn checked(events: impl IntoIterator<Item = HealthEvent>) -> PlannerState {
 #[test]
 fn node_without_kube_proxy_lacks_nothing() {
     let plan = plan(&checked([]), &config());
-    assert_eq!(plan.health, NodeHealthByRole::default());
-    assert_eq!(plan.failed_checks, []);
+    assert_eq!(plan.election.health, NodeHealthByRole::default());
+    assert_eq!(plan.report.failed_checks, []);
 }
 
 #[test]
@@ -70,7 +70,8 @@ fn refused_credentials_are_named_with_their_remedy() {
             HealthEvent::ReasonChanged(need, CREDENTIALS_REFUSED.to_owned()),
             HealthEvent::AccessChanged(need, Access::Lost),
         ]);
-        let [check] = plan(&state, &control_plane_config()).failed_checks.try_into().unwrap();
+        let [check] =
+            plan(&state, &control_plane_config()).report.failed_checks.try_into().unwrap();
         assert!(check.to_string().contains("credentials of kube-vip are refused"), "{check}");
         assert!(!check.to_string().contains("etcd"), "{check}");
         assert!(check.problem().remedy.contains("renew the certificate"), "{check:?}");
@@ -86,7 +87,7 @@ fn server_that_hangs_does_not_rank_above_nodes_that_lack_the_same() {
                 HealthEvent::ServerHealthChanged(server),
                 HealthEvent::AccessChanged(need, access),
             ]);
-            plan(&state, &control_plane_config()).health
+            plan(&state, &control_plane_config()).election.health
         };
         let hanging = health(ServerHealth::Unresponsive, Access::Lost);
         let answering = health(ServerHealth::Healthy, Access::Lost);
@@ -118,7 +119,7 @@ fn etcd_counts_only_for_a_control_plane_whose_server_answers() {
             HealthEvent::AccessChanged(Need::Etcd, Access::Lost),
             HealthEvent::AccessChanged(Need::Api, Access::Confirmed),
         ]);
-        let health = plan(&state, &control_plane_config()).health;
+        let health = plan(&state, &control_plane_config()).election.health;
         assert_eq!(health.control_plane_access, expected);
         assert_eq!(health.services_access, Access::Confirmed);
     }
@@ -139,7 +140,7 @@ fn link_to_the_cluster_counts_for_both_roles_and_confirms_nothing() {
         for need in [Need::Api, Need::Etcd] {
             events.extend(others.map(|access| HealthEvent::AccessChanged(need, access)));
         }
-        let health = plan(&checked(events), &control_plane_config()).health;
+        let health = plan(&checked(events), &control_plane_config()).election.health;
         assert_eq!((health.services_access, health.control_plane_access), (expected, expected));
     }
 }
@@ -152,7 +153,7 @@ fn closed_port_yields_the_control_plane_only_to_a_node_where_it_is_open() {
             HealthEvent::AccessChanged(Need::Etcd, Access::Confirmed),
             HealthEvent::AccessChanged(Need::Ports, ports),
         ]);
-        plan(&state, &control_plane_config()).health
+        plan(&state, &control_plane_config()).election.health
     };
     let role = types::kubernetes::Role::ControlPlane;
     let closed = health(ServerHealth::Healthy, Access::Lost);
@@ -172,7 +173,7 @@ fn node_without_bgp_session_yields_only_elected_addresses() {
     ]);
     let config =
         Config { arp: false, ownership_mode: OwnershipMode::AllNodes, ..control_plane_config() };
-    let health = plan(&state, &config).health;
+    let health = plan(&state, &config).election.health;
     assert_eq!(health.control_plane_access, Access::Lost);
     assert_eq!(health.ignoring_bgp().services_access, Access::Confirmed);
 }
@@ -185,7 +186,7 @@ fn lost_session_of_a_pool_counts_only_for_routed_services() {
         HealthEvent::AccessChanged(Need::Api, Access::Confirmed),
         HealthEvent::AccessChanged(Need::PoolSessions, Access::Lost),
     ]);
-    let health = plan(&state, &control_plane_config()).health;
+    let health = plan(&state, &control_plane_config()).election.health;
     assert_eq!(health.services_access, Access::Lost);
     assert_eq!(health.ignoring_bgp().services_access, Access::Confirmed);
     assert_eq!(health.control_plane_access, Access::Confirmed);
@@ -220,7 +221,7 @@ fn excluded_node_keeps_its_routes_beside_a_node_that_no_router_peers_with() {
             HealthEvent::AccessChanged(Need::Api, Access::Confirmed),
             HealthEvent::AccessChanged(Need::BgpSession, session),
         ]);
-        plan(&state, &config).health
+        plan(&state, &config).election.health
     };
     let role = types::kubernetes::Role::Services;
     let mut excluded = health(Access::Confirmed);
@@ -236,6 +237,6 @@ fn kube_proxy_that_failed_and_is_removed_leaves_the_pod_ready() {
     let state = checked(
         [ProxyHealth::Failing, ProxyHealth::Silent].map(HealthEvent::KubeProxyHealthChanged),
     );
-    let failed = plan(&state, &config()).failed_checks;
+    let failed = plan(&state, &config()).report.failed_checks;
     assert!(matches!(&failed[..], [check] if !check.is_blocking), "{failed:?}");
 }

@@ -64,7 +64,7 @@ impl Fixture {
         let before = self.writes;
         for _ in 0..seconds {
             for plan in self.planner.handle_timeout(self.now()) {
-                let Some(update) = plan.status_updates.get(&self.web.key) else { continue };
+                let Some(update) = plan.writes.status_updates.get(&self.web.key) else { continue };
                 self.writes += 1;
                 self.edit(|web| apply_update(web, update));
             }

@@ -46,7 +46,7 @@ fn healthy_service_gets_it_with_its_address_and_a_failover_leaves_it_alone() {
     fixture.edit(|web| web.options.vip_host = Some("n2".to_owned()));
     fixture.input([owned(3, &[VIP])]);
     let plan = fixture.planner.handle_timeout(fixture.now()).pop().unwrap();
-    let update = &plan.status_updates[&fixture.web.key];
+    let update = &plan.writes.status_updates[&fixture.web.key];
     assert!(update.vip_host.is_some() && update.conditions.is_none(), "{update:?}");
 }
 

@@ -52,8 +52,8 @@ fn restarting(services: &[Service], protocol: Protocol, on_owner: &[(&str, bool)
         state.apply(slice(service, protocol, on_owner));
     }
     let at_rest = plan(&state, &config());
-    assert!(at_rest.restart_checks.is_empty());
-    let groups = at_rest.vip_groups.values().flat_map(|groups| groups.keys());
+    assert!(at_rest.features.restart_checks.is_empty());
+    let groups = at_rest.election.vip_groups.values().flat_map(|groups| groups.keys());
     let owners = groups.map(|id| (*id, NodeName("n2".to_owned()))).collect();
     state.apply(Event::Feature(FeatureEvent::RestartCheck(RestartCheckEvent::RestartingOwners(
         owners,
@@ -62,7 +62,12 @@ fn restarting(services: &[Service], protocol: Protocol, on_owner: &[(&str, bool)
 }
 
 fn targets(state: &PlannerState) -> Vec<Targets> {
-    plan(state, &config()).restart_checks.into_values().map(|check| check.targets).collect()
+    plan(state, &config())
+        .features
+        .restart_checks
+        .into_values()
+        .map(|check| check.targets)
+        .collect()
 }
 
 fn port_80_of(ips: &[&str]) -> BTreeSet<SocketAddr> {

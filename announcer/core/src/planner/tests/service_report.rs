@@ -129,7 +129,7 @@ proptest! {
         history.play(|planner, plan| {
             let report = planner.service_report();
             for (service, entry) in planner.state().common.cluster.services().zip(&report.services) {
-                let update = plan.status_updates.get(&service.key);
+                let update = plan.writes.status_updates.get(&service.key);
                 let next = update.and_then(|update| update.conditions.as_ref()?.ready.as_ref());
                 let is_dark = service.ready().into_iter().chain(next).any(|ready| !ready.is_true());
                 assert!(!is_dark || !entry.announced, "{service:?} {update:?}");

@@ -50,7 +50,7 @@ fn resets_after(events: Vec<Event>) -> ShutdownResets {
     all.push(Event::Cluster(ClusterEvent::EndpointSliceUpdated(slice)));
     all.extend(events);
     all.push(Event::ShutdownRequested);
-    plan(&state_after(all), &config()).shutdown_resets
+    plan(&state_after(all), &config()).features.shutdown_resets
 }
 
 fn shutdown_beside(other: NodeHealth) -> ShutdownResets {

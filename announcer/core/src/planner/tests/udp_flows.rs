@@ -21,7 +21,7 @@ fn syslog_with_status() -> Service {
 
 fn planned(fixture: &mut Fixture) -> UdpAddresses {
     let Planner { service_plan, state, config, .. } = &mut fixture.planner;
-    UdpAddresses::clone(&next_plan(service_plan, state, config).udp_addresses)
+    UdpAddresses::clone(&next_plan(service_plan, state, config).features.udp_addresses)
 }
 
 fn expected(ports: &[u16], is_received_here: bool) -> UdpAddresses {
