@@ -10,7 +10,7 @@ use crate::model::interface::{
 };
 use crate::model::links::{Links, is_host_link};
 use crate::model::on_link::{
-    LinkPrefixes, OnLinkRoutes, PrefixState, longest_match, prefixes_by_interface,
+    LinkPrefixes, OnLinkRoutes, PrefixState, longest_match, prefixes_by_interface, unknown_prefixes,
 };
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -189,6 +189,9 @@ impl HostNetwork {
             && self.removed_addresses == new.removed_addresses
             && self.gateways == new.gateways
             && self.prefixes == new.prefixes
+            // These two decide for every Service whether its address is outside the subnets.
+            && self.other_addresses.is_empty() == new.other_addresses.is_empty()
+            && BTreeSet::from_iter(unknown_prefixes(self)) == unknown_prefixes(new).collect()
             && self.synced == new.synced;
         // Only the addresses of other programs count: kube-vip itself may add and remove thousands.
         let foreign = changed.iter().filter(|address| address.owner == AddressOwner::OtherProgram);
@@ -448,6 +451,17 @@ mod tests {
         })
     }
 
+    fn own_address(ip: &str, prefix_len: u8) -> NetworkEvent {
+        NetworkEvent::AddressUpdated(HostAddress {
+            interface: InterfaceName("eth0".to_owned()),
+            ip: ip.parse().unwrap(),
+            prefix_len,
+            owner: AddressOwner::OtherProgram,
+            is_temporary: false,
+            is_permanent: true,
+        })
+    }
+
     #[test]
     fn placeholder_is_no_address_of_the_node() {
         let mut network = HostNetwork::default();
@@ -463,8 +477,19 @@ mod tests {
     }
 
     #[test]
+    fn first_address_without_a_known_prefix_affects_all_services() {
+        let mut network = Arc::default();
+        let mut add =
+            |ip: &str, prefix_len| HostNetwork::update(&mut network, own_address(ip, prefix_len));
+        add("192.0.2.11", 24);
+        assert_eq!(add("2001:db8::11", 128), Affected::Everything);
+        assert_eq!(add("2001:db8::12", 128), Affected::vips(["2001:db8::12".parse().unwrap()]));
+    }
+
+    #[test]
     fn only_foreign_host_prefix_affects_its_service() {
         let mut network = Arc::default();
+        HostNetwork::update(&mut network, own_address("192.0.2.11", 24));
         let mut update =
             |prefix_len, owner| HostNetwork::update(&mut network, address(prefix_len, owner));
         let its_service = Affected::vips(["192.0.2.1".parse().unwrap()]);

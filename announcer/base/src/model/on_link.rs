@@ -8,6 +8,7 @@ use crate::model::interface::{HostAddress, InterfaceName};
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use types::address::Family;
 
 /// Whether the router still wants a prefix to be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -98,19 +99,24 @@ pub fn locate<'a>(
     {
         return AddressLocation::OnOtherLink(other);
     }
-    // Clouds give a host a /32, and a DHCPv6 client may get no prefix from the router.
-    let has_unknown_prefix = |address: &HostAddress| {
-        address.interface == *interface
-            && address.ip.is_ipv4() == ip.is_ipv4()
-            && address.is_host_prefix()
-            && !address.may_be_vip()
-            && network.on_link(interface, address.ip).is_none()
-    };
-    if network.other_addresses().iter().any(has_unknown_prefix) {
+    if unknown_prefixes(network).any(|unknown| unknown == (interface, Family::of(ip))) {
         AddressLocation::Unknown
     } else {
         AddressLocation::Outside
     }
+}
+
+/// Returns the interfaces and families in which the host has an address without a known prefix. Clouds give a host a /32, and a
+/// DHCPv6 client may get no prefix from the router.
+pub(crate) fn unknown_prefixes(
+    network: &HostNetwork,
+) -> impl Iterator<Item = (&InterfaceName, Family)> {
+    let unknown = network.other_addresses().iter().filter(|address| {
+        address.is_host_prefix()
+            && !address.may_be_vip()
+            && network.on_link(&address.interface, address.ip).is_none()
+    });
+    unknown.map(|address| (&address.interface, Family::of(address.ip)))
 }
 
 #[cfg(test)]

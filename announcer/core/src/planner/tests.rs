@@ -5,7 +5,7 @@ mod candidates;
 pub(super) mod control_plane;
 mod control_plane_services;
 mod followed_classes;
-mod histories;
+pub(super) mod histories;
 mod isolation;
 mod memory;
 mod needs;

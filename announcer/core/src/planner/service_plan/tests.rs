@@ -3,6 +3,7 @@ use crate::planner::state::tests::generators::{event, events};
 use crate::planner::tests::bgp::config_for_all_nodes;
 use crate::planner::tests::config;
 use crate::planner::tests::control_plane::control_plane_config;
+use crate::planner::tests::histories::histories;
 use crate::planner::{Planner, next_plan, plan};
 use proptest::prelude::*;
 use types::state_machine::{StateMachine, Time};
@@ -51,5 +52,14 @@ proptest! {
                 }
             }
         }
+    }
+
+    #[test]
+    fn kept_warnings_and_groups_are_those_from_scratch(history in histories()) {
+        history.play(|planner, kept| {
+            let new = plan(&planner.state, &planner.config);
+            assert_eq!(kept.writes.warnings, new.writes.warnings);
+            assert_eq!(kept.election, new.election);
+        });
     }
 }

@@ -11,7 +11,6 @@ use crate::dhcp::plan::{LeaseProblem, LeaseStatus};
 use crate::dhcp::record::DhcpLeaseRecord;
 use crate::model::bgp_peer::PeerName;
 use crate::model::config::{ControlPlaneSharing, OwnershipMode};
-use crate::model::hello::Epoch;
 use crate::model::interface::{AddressOwner, HostAddress};
 use crate::model::reserved_addresses::{ControlPlaneRecord, ReservedAddressEvent};
 use crate::model::state::ownership::OwnershipEvent;
@@ -22,7 +21,7 @@ use crate::planner::state::tests::generators;
 use proptest::collection::vec;
 use proptest::sample::{select, subsequence};
 use types::address::Family;
-use types::kubernetes::{Node, NodeHealth, ServiceKey};
+use types::kubernetes::{Node, NodeHealth};
 use types::ready::{Problem, Ready, occupied_message};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -50,7 +49,7 @@ const POOLS: [&str; 8] = [
 ];
 
 #[derive(Debug, Clone)]
-pub(super) enum Step {
+enum Step {
     Event(Box<Event>),
     /// A user creates or edits a Service, which keeps its status.
     Edit(Box<Service>),
@@ -65,7 +64,7 @@ pub(super) enum Step {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct History {
+pub(crate) struct History {
     config: Config,
     may_read_endpoints: bool,
     steps: Vec<Step>,
@@ -73,7 +72,7 @@ pub(super) struct History {
 
 impl History {
     /// Plays it, and calls `check` with each plan.
-    pub(super) fn play(&self, mut check: impl FnMut(&Planner, &Plan)) {
+    pub(crate) fn play(&self, mut check: impl FnMut(&Planner, &Plan)) {
         let mut planner = Planner::new(self.config.clone());
         let (mut now, mut plan) = (Time::START, Plan::default());
         let first = [Step::Wait(0)];
@@ -202,7 +201,7 @@ fn address(ip: &str, prefix_len: u8, is_deprecated: bool) -> Event {
 }
 
 /// Generates a history that begins with three Services and their pods.
-pub(super) fn histories() -> impl Strategy<Value = History> {
+pub(crate) fn histories() -> impl Strategy<Value = History> {
     let first = NAMES.map(|name| (edit(name), pods(name).prop_map(|it| Step::Event(it.into()))));
     let parts = (configs(), proptest::bool::weighted(0.95), first, vec(step(), 0..40));
     parts.prop_map(|(config, may_read_endpoints, first, steps)| {
