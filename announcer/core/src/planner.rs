@@ -5,7 +5,7 @@
 //!   Event -> state -> admission -> placement -> routes -> problems -> writes -> delays -> Plan
 //! ```
 //!
-//! A stage imports only earlier ones, and what they share.
+//! A stage imports only earlier ones, and what they share. `ServicePlan::replace` takes Services through them.
 
 // What the stages share.
 pub mod features;

@@ -14,7 +14,7 @@ pub(super) mod proxy_wait;
 pub(super) mod shared_routes;
 mod sharing;
 mod subnet_choice;
-pub mod unannounced;
+pub(super) mod unannounced;
 
 use crate::model::eligible_service::{Contribution, EligibleService, ProbedBy};
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning};

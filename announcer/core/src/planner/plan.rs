@@ -35,7 +35,7 @@ use types::kubernetes::{
 };
 use types::status_conditions::StatusConditions;
 
-/// Desired state of this node. Its parts are grouped by who acts on them. Those only read it, so the large sets are shared.
+/// Desired state of this node. Its parts are grouped by who acts on them. They do not change it, so the large sets are shared.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Plan {
     /// Initial lists are missing, so all sets may be incomplete.
@@ -78,7 +78,7 @@ pub struct ElectionPlan {
     pub peer_vips: Vec<(GroupId, PeerVipState)>,
     /// Addresses of which the condition of their Service says that another host has them.
     pub occupied_vips: Arc<BTreeSet<Vip>>,
-    /// The groups whose check has failed.
+    /// The groups whose restart check has failed.
     pub unserved_groups: OwnersByGroup,
 }
 
@@ -126,7 +126,7 @@ pub struct KernelPlan {
 /// See [`Plan::features`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FeaturePlans {
-    /// Addresses to probe before they are written there.
+    /// Addresses to probe before they go into a status.
     pub probes: WantedProbes,
     /// What kube-proxy has to confirm before a route is announced.
     pub endpoint_checks: EndpointChecks,

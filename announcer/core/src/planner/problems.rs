@@ -1,5 +1,5 @@
 //! Stage 4: what is wrong with a Service. [`ProblemFinder::judge`] is the only function that says so. Events, the condition and
-//! `/status` follow from its list ([`judgement`]), so a new problem is written here and nowhere else.
+//! `/status` follow from its list ([`judgement`]), so a new problem is written once, in this stage.
 //!
 //! The owner of the default group reports what all nodes know, and the owner of a Service what only it knows.
 
@@ -60,13 +60,13 @@ impl<'a> ProblemFinder<'a> {
     ) -> Judgement<'a> {
         let (inputs, owns_default_group) = (self.inputs, self.owns_default_group);
         let mut problems = Vec::new();
-        // This comes before all else, because the cloud provider replaces the address for it.
+        // One address belongs to the routers. This comes first, because the cloud provider replaces it.
         if let Some(warning) = self.classified.partly_occupied.get(&service.key) {
             let event_by = if admission.is_ok() { DefaultGroupOwner } else { Nobody };
             problems
                 .push(ServiceProblem { event_by, ..ServiceProblem::dark(warning.clone(), Nobody) });
         }
-        let (without_problems, leaves_condition) = match admission {
+        let (healthy_condition, leaves_condition) = match admission {
             Ok(eligible) => {
                 self.add_conflicts(eligible, &mut problems);
                 self.add_obstacles(eligible, &mut problems);
@@ -94,10 +94,10 @@ impl<'a> ProblemFinder<'a> {
             });
         }
         let leaves_condition = leaves_condition || inputs.state.cluster.is_followed(service);
-        Judgement { service, problems, without_problems, leaves_condition, owns_default_group }
+        Judgement { service, problems, healthy_condition, leaves_condition, owns_default_group }
     }
 
-    /// Adds new addresses that another host has. They come first, because the cloud provider replaces them.
+    /// Adds new addresses that another host has. They come before other obstacles, because the cloud provider replaces them.
     fn add_conflicts(&self, eligible: &EligibleService<'_>, problems: &mut Vec<ServiceProblem>) {
         let (service, state) = (eligible.service, self.inputs.state);
         let conflict =
@@ -134,7 +134,7 @@ impl<'a> ProblemFinder<'a> {
         }
         if !eligible.has_endpoints() {
             let problem = refusals::problem(service, &NotAnnouncedReason::NoEndpoints, self.inputs);
-            // The last owner says so when it removes its name.
+            // The last owner writes this condition in the update that removes its name from `vipHost`.
             problems.push(ServiceProblem { urgency: Urgency::WithNextWrite, ..problem });
             return;
         }
@@ -159,7 +159,7 @@ impl<'a> ProblemFinder<'a> {
         }
     }
 
-    /// Adds what is certain without hearing any node.
+    /// Adds the reasons that follow from the objects and this host alone. Only `/status` and `doctor` show them.
     fn add_refusals(&self, eligible: &EligibleService<'_>, problems: &mut Vec<ServiceProblem>) {
         let Inputs { state, config, resolver, .. } = self.inputs;
         let mut add = |cause, problem| problems.push(ServiceProblem::refusal(cause, problem));
@@ -183,7 +183,7 @@ impl<'a> ProblemFinder<'a> {
             add(ServiceCause::NoCandidate, without_remedy(why));
         }
         let (choice, _) = &eligible.placement.group;
-        // Without an owner it has no group that would need the interface.
+        // A Service that needs no owner is in no VIP group, so it needs no interface.
         if eligible.has_owner()
             && let Err(error) = resolver.interface(choice)
             && resolver.is_expected_here(choice)
@@ -229,7 +229,7 @@ impl<'a> ProblemFinder<'a> {
             .or_else(|| self.ownerless_groups.get(&eligible.placement.group).cloned())
     }
 
-    /// Returns whether this node is the owner of the Service, or stands in because it needs none.
+    /// Returns whether this node is the owner of the Service, or of the default group if the Service needs none.
     fn speaks_for(&self, eligible: &EligibleService<'_>) -> bool {
         if eligible.has_owner() {
             return eligible.owned_group(self.inputs.state).is_some();

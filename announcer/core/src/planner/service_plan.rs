@@ -1,5 +1,5 @@
 //! The part of the plan that follows from Services. It is kept between plans: Services without a common address do not
-//! influence each other, so a change costs as much as the Services that are connected with it, not all of them.
+//! influence each other, so only those that are connected with a change are planned again.
 
 use crate::bgp::pool_rules::unusable_peer_error;
 use crate::model::affected::Affected;
@@ -129,7 +129,7 @@ impl ServicePlan {
         vip_groups
     }
 
-    /// Replaces what is known of `connected` by the plan for `services`, which are those of them that still exist.
+    /// Takes `services` through the stages. They are those of `connected` that still exist, and replace what is known of these.
     fn replace<'a>(
         &mut self,
         connected: &ConnectedServices,
@@ -189,7 +189,7 @@ impl ServicePlan {
                 }
             }
             let refused = classified.not_announced.iter().filter(|(service, reason)| {
-                owns_default_group && writes::is_refusal(service, reason, config)
+                owns_default_group && writes::loses_addresses(service, reason, config)
             });
             self.refused.extend(refused.map(|(service, _)| service.key.clone()));
         }

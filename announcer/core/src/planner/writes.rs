@@ -125,7 +125,7 @@ pub(super) fn empties_status(
     reason: &NotAnnouncedReason,
     config: &Config,
 ) -> bool {
-    is_refusal(service, reason, config)
+    loses_addresses(service, reason, config)
         || matches!(reason, NotAnnouncedReason::AddressMissing(missing) if missing.empties_status)
 }
 
@@ -163,7 +163,11 @@ fn superseded_updates<'a>(classified: &ClassifiedServices<'a>) -> Vec<(&'a Servi
 
 /// Returns `true` if `service` loses the addresses in its status for `reason`. It keeps them through a typing error, so that
 /// it is still the one that had them first; and while this node cannot tell, or only this node refuses.
-pub(super) fn is_refusal(service: &Service, reason: &NotAnnouncedReason, config: &Config) -> bool {
+pub(super) fn loses_addresses(
+    service: &Service,
+    reason: &NotAnnouncedReason,
+    config: &Config,
+) -> bool {
     match reason {
         NotAnnouncedReason::AddressTaken(_)
         | NotAnnouncedReason::LimitExceeded(_)

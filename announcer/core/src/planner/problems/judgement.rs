@@ -11,9 +11,9 @@ use types::reason::Impact;
 pub(super) struct ServiceProblem {
     /// Its reason, cause and remedy for the Event and the condition; `None` if it gets neither.
     pub(crate) warning: Option<ServiceWarning>,
-    /// Its cause and remedy for `/status`, if it holds whoever owns what. `doctor` hears no node, and reports only these.
+    /// Its cause and remedy for `/status`, if it does not depend on which node owns the address. `doctor` hears no node, and reports only these.
     pub(super) refusal: Option<(ServiceCause, NodeProblem)>,
-    /// Clients do not reach the Service, so the condition is `False`.
+    /// This program does not bring clients to the Service. With a warning, that makes the condition `False`.
     pub(crate) is_dark: bool,
     pub(super) event_by: Reporter,
     /// Who writes the condition because of it. The node that writes `True` also names the warnings that others report.
@@ -91,8 +91,9 @@ pub(crate) struct Judgement<'a> {
     pub(crate) service: &'a Service,
     /// In the order in which the condition takes them.
     pub(super) problems: Vec<ServiceProblem>,
-    /// The condition if there are none. `None`: another node decides that, or nobody while a move is under way.
-    pub(super) without_problems: Option<Verdict>,
+    /// The condition if no problem has a warning: `True`, or none for a Service that is left alone. `None`: another node decides
+    /// that, or nobody while a move is under way.
+    pub(super) healthy_condition: Option<Verdict>,
     /// Another node or program knows better, so this node leaves the condition alone whatever it finds.
     pub(super) leaves_condition: bool,
     pub(crate) owns_default_group: bool,
@@ -112,7 +113,8 @@ impl Judgement<'_> {
                 || has_update && problem.urgency == Urgency::WithNextWrite
         };
         let is_dark_here = self.problems.iter().any(|it| it.is_dark && is_written_here(it));
-        if self.leaves_condition || !is_dark_here && self.without_problems.is_none() {
+        // Only a node that reports a dark problem, or that may write `True`, writes the condition.
+        if self.leaves_condition || (!is_dark_here && self.healthy_condition.is_none()) {
             return None;
         }
         if let Some(verdict) = self.first_dark() {
@@ -135,16 +137,21 @@ impl Judgement<'_> {
         {
             return Some(with_warning((worst, Urgency::IfItLasts)));
         }
-        first.map(with_warning).or_else(|| self.without_problems.clone())
+        first.map(with_warning).or_else(|| self.healthy_condition.clone())
     }
 
-    /// Returns why the Service is not announced. A node that finds nothing goes by the condition, which the one that knows has written.
-    pub(crate) fn not_announced(&self) -> Option<(ServiceCause, NodeProblem)> {
+    /// Returns why the Service is not announced. A node that finds nothing goes by the condition, which another node may have written.
+    pub(super) fn not_announced(&self) -> Option<(ServiceCause, NodeProblem)> {
         if let Some(refusal) = self.problems.iter().find_map(|problem| problem.refusal.clone()) {
             return Some(refusal);
         }
-        let found = self.first_dark().and_then(|verdict| verdict.ready);
-        let ready = found.as_ref().or(self.service.ready()).filter(|ready| !ready.is_true())?;
+        let written = self.service.ready();
+        // Some problems also seem to hold during a failover, which leaves the condition `True`.
+        let counts = |found: &Verdict| {
+            found.urgency == Urgency::Immediate || !written.is_some_and(Ready::is_true)
+        };
+        let found = self.first_dark().filter(counts).and_then(|verdict| verdict.ready);
+        let ready = found.as_ref().or(written).filter(|ready| !ready.is_true())?;
         Some((ServiceCause::NotReady, without_remedy(ready.problem()?.text())))
     }
 

@@ -97,6 +97,23 @@ fn conflict_is_reported_until_the_other_host_has_gone() {
 }
 
 #[test]
+fn missing_name_of_an_owner_does_not_count_against_a_true_condition() {
+    let mut with_lease = service("web", "192.0.2.1");
+    with_lease.options.lease_name = Some("red".to_owned());
+    let with_interface =
+        Service { interface: Some("eth0".to_owned()), ..service("web", "192.0.2.1") };
+    for web in [with_lease, with_interface] {
+        let mut fixture = Fixture::new(config(), web);
+        fixture.input([endpoint(&fixture.web.clone()), owned(1, &[])]);
+        assert!(!fixture.planner.service_report().services[0].announced, "no node has had it");
+        fixture.set_ready(types::ready::Ready::Announced);
+        assert!(fixture.planner.service_report().services[0].announced);
+        fixture.run(11);
+        assert!(!fixture.planner.service_report().services[0].announced, "it has lasted");
+    }
+}
+
+#[test]
 fn failover_and_warning_leave_a_service_announced() {
     for address in ["192.0.2.1", "198.51.100.1"] {
         let mut fixture = Fixture::announced(service("web", address));
@@ -131,7 +148,7 @@ proptest! {
             for (service, entry) in planner.state().common.cluster.services().zip(&report.services) {
                 let update = plan.writes.status_updates.get(&service.key);
                 let next = update.and_then(|update| update.conditions.as_ref()?.ready.as_ref());
-                let is_dark = service.ready().into_iter().chain(next).any(|ready| !ready.is_true());
+                let is_dark = service.ready().or(next).is_some_and(|ready| !ready.is_true());
                 assert!(!is_dark || !entry.announced, "{service:?} {update:?}");
                 assert_eq!((entry.cause.is_none(), entry.why.is_none()), (entry.announced, entry.announced));
             }
