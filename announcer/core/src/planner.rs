@@ -58,6 +58,7 @@ use crate::planner::delays::Delays;
 use crate::planner::placement::departed_nodes::Departures;
 use crate::planner::placement::groups::PlannedGroups;
 use crate::planner::placement::{control_plane, proxy_wait};
+use crate::planner::routes::route_delay::FirstRouteDelay;
 use crate::planner::routes::{restart_routes, shutdown_resets, sole_vips};
 use crate::planner::service_plan::ServicePlan;
 use crate::planner::state::{Event, Inputs, PlannerState};
@@ -106,8 +107,9 @@ impl Planner {
 
     /// Announces the first routes to Services only when these have been known for `delay`.
     #[must_use]
-    pub fn with_first_route_delay(self, delay: Option<Duration>) -> Self {
-        Self { delays: Delays::with_first_route_delay(delay), ..self }
+    pub fn with_first_route_delay(mut self, delay: Option<Duration>) -> Self {
+        self.delays.first_route_delay = FirstRouteDelay::new(delay);
+        self
     }
 
     /// Returns the state after all events so far.
@@ -125,11 +127,8 @@ impl Planner {
     /// Returns the DNS names of Services to resolve, as in a plan.
     #[must_use]
     pub fn dns_names(&self) -> WantedNames {
-        self.state.features.dns_names(
-            &self.state.common,
-            &self.config,
-            self.service_plan.owns_default_group,
-        )
+        let PlannerState { common, features, .. } = &self.state;
+        features.dns_names(common, &self.config, self.service_plan.owns_default_group)
     }
 
     /// Returns whether all those names were looked up, successfully or not.
@@ -220,14 +219,9 @@ impl StateMachine for Planner {
         self.plan_due_at = None;
         let mut plan = next_plan(&mut self.service_plan, &self.state, &self.config);
         self.pin_router_id(&plan);
-        keep_running_sessions(
-            &mut plan.routing.peers,
-            &self.peers,
-            &plan.routing.routes,
-            &plan.routing.named_peers,
-            &self.state.common,
-        );
-        self.peers.clone_from(&plan.routing.peers);
+        let RoutingPlan { peers, routes, named_peers, .. } = &mut plan.routing;
+        keep_running_sessions(peers, &self.peers, routes, named_peers, &self.state.common);
+        self.peers.clone_from(peers);
         let State { cluster, ownership, .. } = &mut self.state.common;
         cluster.forget_written_hosts(&std::mem::take(&mut self.service_plan.no_longer_owned));
         ownership.forget_ended_conflicts(&plan.election.vip_groups);
@@ -287,8 +281,8 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
         vip_groups = service_plan.add_to(&mut plan, inputs);
     }
     control_plane::add_vip_groups(&mut vip_groups, inputs);
-    plan.writes.label_changes.extend(node_labels::control_plane_label(&vip_groups, state, config));
-    let control_plane_routes = routes::add_control_plane(&vip_groups, state, config, &mut plan);
+    plan.writes.label_changes.extend(node_labels::control_plane_label(&vip_groups, inputs));
+    let control_plane_routes = routes::add_control_plane(&vip_groups, &mut plan, inputs);
     features.add_to_plan(&mut plan, service_plan, &control_plane_routes, inputs);
     features.plan_dhcp_leases(&mut plan, service_plan, &mut vip_groups, inputs);
     plan.routing.routes_incomplete = routes::routes_incomplete(&plan, state, config);

@@ -11,7 +11,7 @@ use crate::model::interface::{AddressOwner, InterfaceName};
 use crate::model::problems::NotAnnouncedReason;
 use crate::model::state::State;
 use crate::planner::followed_classes;
-use crate::planner::state::PlannerState;
+use crate::planner::state::Inputs;
 use ipnet::Ipv4Net;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -58,11 +58,11 @@ pub(super) fn check_scope(service: &Service, config: &Config) -> Result<(), NotA
 pub(super) fn admitted_vips(
     service: &Service,
     host: &HostAddresses,
-    all: &PlannerState,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> Result<Vec<Vip>, NotAnnouncedReason> {
-    let PlannerState { common: state, features, .. } = all;
-    control_plane_services::check_status(service, state, config)?;
+    let Inputs { all, state, config, .. } = inputs;
+    let features = &all.features;
+    control_plane_services::check_status(service, inputs)?;
     check_scope(service, config)?;
     state.cluster.tenant_rules.check_features(service)?;
     let requests = features
@@ -70,7 +70,7 @@ pub(super) fn admitted_vips(
         .map_err(NotAnnouncedReason::AddressInvalid)?;
     let vips: Vec<Vip> = requests.iter().filter_map(|request| request.vip()).collect();
     // It is in no pool, and a kubelet may list it. The administrator's setting alone decides.
-    if control_plane_services::check_request(service, &vips, state, config)? {
+    if control_plane_services::check_request(service, &vips, inputs)? {
         return Ok(vips);
     }
     let pool = vips.first().and_then(|vip| state.cluster.pools.of(*vip));
@@ -86,7 +86,7 @@ pub(super) fn admitted_vips(
         );
     }
     for vip in &vips {
-        check_address(service, *vip, features.is_leased(&service.key, *vip), host, state, config)?;
+        check_address(service, *vip, features.is_leased(&service.key, *vip), host, inputs)?;
     }
     let pools = &state.cluster.pools;
     let Err(obstacle) = place(service, &vips, pools, config.modes()) else { return Ok(vips) };
@@ -119,13 +119,13 @@ fn check_address(
     vip: Vip,
     is_leased: bool,
     host: &HostAddresses,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> Result<(), NotAnnouncedReason> {
+    let Inputs { state, .. } = inputs;
     // The cloud provider may not know the purpose, and would choose the address again.
     let remedy = "keep it out of the pools, and use another address";
     let reserved = |purpose| NodeProblem::not_announced(format!("{vip} is {purpose}"), remedy);
-    let is_only_a_vip = |node: &_| vips_of_nodes::is_only_a_vip(vip, service, node, state, config);
+    let is_only_a_vip = |node: &_| vips_of_nodes::is_only_a_vip(vip, service, node, inputs);
     if let Some(purpose) = state.cluster.addresses.reserved_purpose(vip, service, is_only_a_vip) {
         return Err(NotAnnouncedReason::AddressTaken(reserved(purpose)));
     }

@@ -8,13 +8,12 @@ use crate::planner::routes::route_withdrawal::{RouteDrain, StaleRouteHold};
 use crate::planner::state::PlannerState;
 use crate::planner::writes::status_limiter::{RemovalLimiter, RewriteLimiter, StatusLimiter};
 use std::collections::BTreeSet;
-use std::time::Duration;
 use types::kubernetes::ServiceKey;
 use types::state_machine::Time;
 
 #[derive(Debug, Default)]
 pub(super) struct Delays {
-    first_route_delay: FirstRouteDelay,
+    pub(super) first_route_delay: FirstRouteDelay,
     route_drain: RouteDrain,
     stale_route_hold: StaleRouteHold,
     removal_limiter: RemovalLimiter,
@@ -24,10 +23,6 @@ pub(super) struct Delays {
 }
 
 impl Delays {
-    pub(super) fn with_first_route_delay(delay: Option<Duration>) -> Self {
-        Self { first_route_delay: FirstRouteDelay::new(delay), ..Self::default() }
-    }
-
     /// Takes out of `plan` what has to wait at `now`, and adds what has to stay. This node empties the status of `refused` Services.
     pub(super) fn apply(
         &mut self,

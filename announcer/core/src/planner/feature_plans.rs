@@ -3,7 +3,7 @@
 use crate::bgp::routes::ServiceRoutes;
 use crate::dhcp::planning::{Groups, KeptLeases};
 use crate::dns::WantedNames;
-use crate::dns::service_names::{self};
+use crate::dns::service_names;
 use crate::dsr::plan::DsrServices;
 use crate::egress::plan::EgressPlan;
 use crate::egress::planning::Changed;
@@ -18,7 +18,7 @@ use crate::planner::admission::check_scope;
 use crate::planner::features::Features;
 use crate::planner::placement::ClassifiedServices;
 use crate::planner::placement::groups::{PlannedGroups, default_group};
-use crate::planner::plan::Plan;
+use crate::planner::plan::{FeaturePlans, Plan, RoutingPlan};
 use crate::planner::service_plan::{ConnectedServices, ServicePlan};
 use crate::planner::state::Inputs;
 use crate::port_filter::DHCP_CLIENT_PORT;
@@ -86,14 +86,10 @@ impl Features {
 
     /// Adds what depends on this host alone to `plan`.
     pub(super) fn plan_bgp_peers(&self, plan: &mut Plan, state: &State, config: &Config) {
-        plan.routing.peers =
+        let RoutingPlan { peers, named_peers, .. } = &mut plan.routing;
+        *peers =
             bgp::peers::plan_peers(&self.bgp_peers, state, config, &mut plan.report.node_errors);
-        plan.routing.named_peers = bgp::named_peers::plan_sessions(
-            &mut plan.routing.peers,
-            &self.bgp_passwords,
-            state,
-            config,
-        );
+        *named_peers = bgp::named_peers::plan_sessions(peers, &self.bgp_passwords, state, config);
     }
 
     /// Adds what depends on Services and VIP groups to `plan`. `routed` are the control-plane addresses to advertise.
@@ -105,33 +101,33 @@ impl Features {
         inputs: &Inputs<'_>,
     ) {
         let Inputs { state, config, .. } = inputs;
+        let (Plan { features, routing, .. }, parts) = (&mut *plan, &services.features);
         if config.services && state.is_synced() {
-            plan.features.dns_names = self.dns_names(state, config, services.owns_default_group);
-            plan.features.networks = pool_networks::planning::plan(state, config);
+            features.dns_names = self.dns_names(state, config, services.owns_default_group);
+            features.networks = pool_networks::planning::plan(state, config);
         }
-        plan.features.port_mappings = Arc::clone(&services.features.port_mappings);
-        plan.features.dsr = Arc::clone(&services.features.dsr);
-        plan.features.ping_addresses = Arc::clone(&services.features.ping_addresses);
-        plan.features.egress = egress::planning::complete(&services.features.egress, state);
-        plan.features.networks.has_egress = !plan.features.egress.addresses.is_empty();
+        features.port_mappings = Arc::clone(&parts.port_mappings);
+        features.dsr = Arc::clone(&parts.dsr);
+        features.ping_addresses = Arc::clone(&parts.ping_addresses);
+        features.egress = egress::planning::complete(&parts.egress, state);
+        features.networks.has_egress = !features.egress.addresses.is_empty();
         // Without carrier the silence of another node is the fault of this one.
         let reports_lost_nodes = services.owns_default_group
             && !state.cluster.suspect_nodes().is_empty()
             && cluster_link::check(state, config) == CheckResult::Passed;
-        plan.features.lost_nodes = lost_nodes::planning::complete(
-            &services.features.lost_nodes,
+        features.lost_nodes = lost_nodes::planning::complete(
+            &parts.lost_nodes,
             &self.backends,
             reports_lost_nodes,
             state,
             config,
         );
-        let advertised = services.features.routes.with_control_plane(routed, config);
-        (plan.routing.routes, plan.routing.draining_routes) =
-            (advertised.routes, advertised.draining);
-        services.features.routes.add_to_named_peers(&mut plan.routing.named_peers);
+        let advertised = parts.routes.with_control_plane(routed, config);
+        (routing.routes, routing.draining_routes) = (advertised.routes, advertised.draining);
+        parts.routes.add_to_named_peers(&mut routing.named_peers);
         if !state.shutting_down {
-            plan.features.udp_addresses = Arc::clone(&services.features.udp_addresses);
-            let records = egress::planning::holder_annotations(&services.features.egress, state);
+            features.udp_addresses = Arc::clone(&parts.udp_addresses);
+            let records = egress::planning::holder_annotations(&parts.egress, state);
             plan.add_annotations(records, config);
             plan.report.node_errors.extend(self.cloud.control_plane_errors(state));
         }
@@ -143,11 +139,8 @@ impl Features {
             self.cloud.give_up_refused(groups);
             pool_networks::planning::give_up_unrouted(groups, &self.network_problems);
         }
-        dsr::planning::give_up_unrouted(
-            &mut plan.features.dsr,
-            &self.network_problems.unrouted,
-            &config.node,
-        );
+        let unrouted = &self.network_problems.unrouted;
+        dsr::planning::give_up_unrouted(&mut plan.features.dsr, unrouted, &config.node);
     }
 
     /// Adds the checks for those VIP groups of `plan` whose owner restarts, and their results.
@@ -269,24 +262,16 @@ impl KeptVips {
         config: &Config,
         now: Time,
     ) {
-        let wanted = self.mapping_removals.update(
-            &plan.features.port_mappings,
-            &features.port_mappings,
-            state,
-            &config.node,
-            now,
-        );
+        let FeaturePlans { port_mappings, dhcp, .. } = &mut plan.features;
+        let outcomes = &features.port_mappings;
+        let wanted =
+            self.mapping_removals.update(port_mappings, outcomes, state, &config.node, now);
         let groups = || plan.election.vip_groups.values().flat_map(|groups| groups.values());
         let is_in_use = |vip| groups().any(|group| group.vips.contains(&vip));
-        let unleased = self.leases.update_and_list_unleased(
-            &features.dhcp,
-            &plan.features.dhcp,
-            &wanted,
-            is_in_use,
-        );
+        let unleased =
+            self.leases.update_and_list_unleased(&features.dhcp, dhcp, &wanted, is_in_use);
         self.mapping_removals.limit(&unleased, now);
-        for kept in self.mapping_removals.add_to(&mut plan.features.port_mappings, is_in_use, state)
-        {
+        for kept in self.mapping_removals.add_to(port_mappings, is_in_use, state) {
             if config.port_filter {
                 let rules = Arc::make_mut(&mut plan.kernel.traffic_rules);
                 let open = || open_ports_without_service(kept.vip, state);
@@ -294,7 +279,7 @@ impl KeptVips {
                 port_mapping::planning::open_client_ports(rules, [kept.vip]);
             }
             if !is_in_use(kept.vip) {
-                self.leases.add_kept_lease_to_plan(kept.vip, &mut plan.features.dhcp);
+                self.leases.add_kept_lease_to_plan(kept.vip, dhcp);
                 plan.kernel.kept_vips.insert(kept.clone());
                 Arc::make_mut(&mut plan.kernel.routed_vips).insert(kept);
             }

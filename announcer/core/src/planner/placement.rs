@@ -73,12 +73,12 @@ pub(super) fn classify_services<'a>(
     let host = HostAddresses::new(state, config);
     let mut admitted = Vec::new();
     for service in services {
-        match admitted_vips(service, &host, all, config) {
+        match admitted_vips(service, &host, inputs) {
             Ok(vips) => admitted.push((service, vips)),
             Err(reason) => classified.not_announced.push((service, reason)),
         }
     }
-    let occupied = router_anycast::occupied_vips(&admitted, state, config);
+    let occupied = router_anycast::occupied_vips(&admitted, inputs);
     for (service, mut vips) in admitted {
         if let Some(vip) = vips.iter().copied().find(|vip| occupied.contains(vip)) {
             let report = router_anycast::report(service, vip, state);
@@ -143,7 +143,7 @@ pub(super) fn classify_services<'a>(
     classified.without_common_node =
         shared_routes::set_common_nodes(&mut classified.announced, inputs);
     candidates::restrict_routes(&mut classified.announced);
-    proxy_wait::set_waiting_vips(&mut classified.announced, state, config);
+    proxy_wait::set_waiting_vips(&mut classified.announced, inputs);
     unannounced::set_unconfirmed_vips(&mut classified, inputs);
     classified
 }

@@ -14,6 +14,7 @@ pub mod warning_schedule;
 pub(super) mod withheld;
 
 use crate::model::eligible_service::{EligibleService, GroupKey, ProbedBy};
+use crate::model::problems::NotAnnouncedReason::NoEndpoints;
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning, without_remedy};
 use crate::planner::placement::ClassifiedServices;
 use crate::planner::placement::candidates::no_candidate_reason;
@@ -62,9 +63,8 @@ impl<'a> ProblemFinder<'a> {
         let mut problems = Vec::new();
         // One address belongs to the routers. This comes first, because the cloud provider replaces it.
         if let Some(warning) = self.classified.partly_occupied.get(&service.key) {
-            let event_by = if admission.is_ok() { DefaultGroupOwner } else { Nobody };
-            problems
-                .push(ServiceProblem { event_by, ..ServiceProblem::dark(warning.clone(), Nobody) });
+            let reporter = if admission.is_ok() { DefaultGroupOwner } else { Nobody };
+            problems.push(ServiceProblem::dark(warning.clone(), Nobody).event_by(reporter));
         }
         let (healthy_condition, leaves_condition) = match admission {
             Ok(eligible) => {
@@ -88,44 +88,37 @@ impl<'a> ProblemFinder<'a> {
         };
         // The holder of a DHCP lease need not be the node that writes the condition.
         if let Some(warning) = inputs.all.features.lease_warning(service) {
-            problems.push(ServiceProblem {
-                event_by: ThisNode,
-                ..ServiceProblem::warning(warning, Nobody)
-            });
+            problems.push(ServiceProblem::warning(warning, Nobody).event_by(ThisNode));
         }
-        let leaves_condition = leaves_condition || inputs.state.cluster.is_followed(service);
+        let is_ours = inputs.config.update_status && !inputs.state.cluster.is_followed(service);
+        let leaves_condition = leaves_condition || !is_ours;
         Judgement { service, problems, healthy_condition, leaves_condition, owns_default_group }
     }
 
     /// Adds new addresses that another host has. They come before other obstacles, because the cloud provider replaces them.
     fn add_conflicts(&self, eligible: &EligibleService<'_>, problems: &mut Vec<ServiceProblem>) {
         let (service, state) = (eligible.service, self.inputs.state);
-        let conflict =
-            |vip| ServiceProblem::dark(service_warnings::conflict(service, vip, state), ThisNode);
-        if let Some(owned) = eligible.owned_group(state)
-            && let Some(vip) = eligible
-                .vips()
-                .find(|vip| state.ownership.has_conflict(*vip) && !owned.vips.contains(vip))
-        {
+        let dark = |warning| ServiceProblem::dark(warning, ThisNode);
+        let conflict = |vip| dark(service_warnings::conflict(service, vip, state));
+        if let Some(owned) = eligible.owned_group(state) {
+            let is_taken =
+                |vip: &_| state.ownership.has_conflict(*vip) && !owned.vips.contains(vip);
             // The election reports the Event, with the MAC address of that host.
-            problems.push(ServiceProblem { event_by: Nobody, ..conflict(vip) });
+            let taken = eligible.vips().find(is_taken);
+            problems.extend(taken.map(|vip| conflict(vip).event_by(Nobody)));
         }
         let is_prober = !eligible.has_endpoints() && eligible.probed_by == ProbedBy::ThisNode;
         if let Some(vip) = occupied_routed_vip(eligible, state) {
             problems.push(conflict(vip));
-        } else if (self.owns_default_group || is_prober)
-            && let Some(vip) = self.probe_rule.address_in_use(eligible)
-        {
-            problems.push(ServiceProblem::dark(
-                service_warnings::in_use(service, vip, state),
-                ThisNode,
-            ));
+        } else if self.owns_default_group || is_prober {
+            let taken = self.probe_rule.address_in_use(eligible);
+            problems.extend(taken.map(|vip| dark(service_warnings::in_use(service, vip, state))));
         }
     }
 
     /// Adds what else keeps clients from a Service that has its addresses.
     fn add_obstacles(&self, eligible: &EligibleService<'_>, problems: &mut Vec<ServiceProblem>) {
-        let (service, Inputs { all, state, config, .. }) = (eligible.service, self.inputs);
+        let inputs @ Inputs { all, state, config, .. } = self.inputs;
         let dark = |why| ServiceProblem::dark(ServiceWarning::NotAnnounced(why), ThisNode);
         if let Some(why) = &self.missing_interface
             && ownerless::is_left_unexplained(eligible, why, config)
@@ -133,13 +126,13 @@ impl<'a> ProblemFinder<'a> {
             problems.push(dark(why.clone()));
         }
         if !eligible.has_endpoints() {
-            let problem = refusals::problem(service, &NotAnnouncedReason::NoEndpoints, self.inputs);
+            let problem = refusals::problem(eligible.service, &NoEndpoints, inputs);
             // The last owner writes this condition in the update that removes its name from `vipHost`.
             problems.push(ServiceProblem { urgency: Urgency::WithNextWrite, ..problem });
             return;
         }
         let unreachable = match eligible.owned_group(state) {
-            Some(_) => service_warnings::unreachable_on_owner(eligible, state, config),
+            Some(_) => service_warnings::unreachable_on_owner(eligible, inputs),
             None => self.why_ownerless(eligible),
         };
         problems.extend(unreachable.map(dark));
@@ -151,17 +144,13 @@ impl<'a> ProblemFinder<'a> {
         for warning in route.into_iter().chain(eligible.contribution.obstacle.clone()) {
             // Until the probes have ended, the condition may be right about a conflict.
             let waits = !eligible.unconfirmed_vips.is_empty() && !warning.is_delayed();
-            let condition_by = if waits { Nobody } else { ThisNode };
-            problems.push(ServiceProblem {
-                condition_by,
-                ..ServiceProblem::dark(warning, ThisNode).if_it_lasts()
-            });
+            let writer = if waits { Nobody } else { ThisNode };
+            problems.push(ServiceProblem::dark(warning, writer).event_by(ThisNode).if_it_lasts());
         }
     }
 
     /// Adds the reasons that follow from the objects and this host alone. Only `/status` and `doctor` show them.
     fn add_refusals(&self, eligible: &EligibleService<'_>, problems: &mut Vec<ServiceProblem>) {
-        let Inputs { state, config, resolver, .. } = self.inputs;
         let mut add = |cause, problem| problems.push(ServiceProblem::refusal(cause, problem));
         if let Some(pool) = &eligible.announcement().pool
             && !eligible.announcement().is_announced()
@@ -174,15 +163,13 @@ impl<'a> ProblemFinder<'a> {
             && eligible.unconfirmed_vips.contains(&vip)
         {
             let remedy = "use another address, or remove it from that host";
-            add(
-                ServiceCause::AddressTaken,
-                NodeProblem::not_announced(occupied_cause(vip), remedy),
-            );
+            let problem = NodeProblem::not_announced(occupied_cause(vip), remedy);
+            add(ServiceCause::AddressTaken, problem);
         }
-        if let Some(why) = no_candidate_reason(eligible, |_| false, state, config) {
+        if let Some(why) = no_candidate_reason(eligible, |_| false, self.inputs) {
             add(ServiceCause::NoCandidate, without_remedy(why));
         }
-        let (choice, _) = &eligible.placement.group;
+        let ((choice, _), resolver) = (&eligible.placement.group, &self.inputs.resolver);
         // A Service that needs no owner is in no VIP group, so it needs no interface.
         if eligible.has_owner()
             && let Err(error) = resolver.interface(choice)
@@ -194,32 +181,33 @@ impl<'a> ProblemFinder<'a> {
 
     /// Adds the problems with which the condition stays `True`.
     fn add_warnings(&self, eligible: &EligibleService<'_>, problems: &mut Vec<ServiceProblem>) {
-        let (service, Inputs { all, state, config, .. }) = (eligible.service, self.inputs);
+        let (service, inputs @ Inputs { all, state, .. }) = (eligible.service, self.inputs);
         let here = |warning| ServiceProblem::warning(warning, ThisNode);
+        let lasting = |warning| here(warning).if_it_lasts();
         let everywhere = |warning| ServiceProblem::warning(warning, DefaultGroupOwner);
-        let is_owner = eligible.owned_group(state).is_some();
         // Its Event comes from the queue of patches, and also names the other program.
-        let undone = service_warnings::undone(service, state);
-        problems.extend(undone.map(|it| ServiceProblem { event_by: Nobody, ..here(it) }));
+        problems
+            .extend(service_warnings::undone(service, state).map(|it| here(it).event_by(Nobody)));
         problems.extend(disputed::warning(eligible, state).map(here));
         if self.speaks_for(eligible) {
             problems.extend(service_warnings::missing_right(service, state).map(here));
         }
-        if is_owner {
-            problems.extend(subnet_warnings::subnet_warnings(eligible, all).into_iter().map(here));
+        // Other nodes may lack the interface.
+        if eligible.owned_group(state).is_some() {
+            problems.extend(subnet_warnings::outside_subnets(eligible, all).map(here));
+            problems.extend(subnet_warnings::deprecated_prefix(eligible, all).map(here));
         }
         problems.extend(service_warnings::ignored_requests(eligible).into_iter().map(everywhere));
         let shared = self.classified.without_common_node.get(&service.key);
         problems.extend(shared.into_iter().flatten().cloned().map(everywhere));
+        if eligible.owned_group(state).is_some() {
+            problems.extend(subnet_warnings::missing_subnet(eligible, inputs).map(lasting));
+        }
         if eligible.has_endpoints() {
-            let local = [
-                is_owner.then(|| subnet_warnings::missing_subnet_warning(eligible, all, config)),
-                self.owns_default_group
-                    .then(|| service_warnings::unknown_node(eligible, state, config)),
-            ];
-            let local = local.into_iter().flatten().flatten();
-            let local = local.chain(eligible.contribution.local_warnings.iter().cloned());
-            problems.extend(local.map(|warning| here(warning).if_it_lasts()));
+            if self.owns_default_group {
+                problems.extend(service_warnings::unknown_node(eligible, inputs).map(lasting));
+            }
+            problems.extend(eligible.contribution.local_warnings.iter().cloned().map(lasting));
         }
     }
 

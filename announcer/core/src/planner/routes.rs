@@ -18,6 +18,7 @@ use crate::model::state::State;
 use crate::planner::placement::control_plane::{self, ConfiguredGroup, configured_groups};
 use crate::planner::placement::groups::PlannedGroups;
 use crate::planner::plan::Plan;
+use crate::planner::state::Inputs;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::address::Vip;
@@ -39,9 +40,9 @@ impl RoutedVips {
         &mut self,
         vips: &BTreeSet<Vip>,
         announced: &[EligibleService<'_>],
-        state: &State,
-        config: &Config,
+        inputs: &Inputs<'_>,
     ) {
+        let Inputs { state, config, .. } = inputs;
         for vip in vips {
             self.in_table.remove(vip);
             self.attached.remove(vip);
@@ -80,14 +81,15 @@ impl RoutedVips {
     }
 
     /// Adds them to `plan`, on the interface for Services.
-    pub(super) fn add_to(&self, plan: &mut Plan, state: &State, config: &Config) {
+    pub(super) fn add_to(&self, plan: &mut Plan, inputs: &Inputs<'_>) {
+        let Inputs { config, .. } = inputs;
         plan.kernel.attached_elsewhere = Arc::clone(&self.attached_elsewhere);
         // An interface that the settings need is reported as missing before the first Service comes.
         let is_needed = needs_interface(&Announcement::by_settings(config), config);
         if !is_needed && self.in_table.is_empty() && self.attached.is_empty() {
             return;
         }
-        match named_or_default_interface(config.services_interface.as_ref(), state, config) {
+        match named_or_default_interface(config.services_interface.as_ref(), inputs) {
             Ok(interface) => {
                 let on_interface =
                     |vip: &Vip| InterfaceVip { interface: interface.clone(), vip: *vip };
@@ -108,24 +110,20 @@ fn needs_interface(announcement: &Announcement, config: &Config) -> bool {
 /// Adds what the control-plane addresses need to `plan`. Returns those to advertise by BGP.
 pub(super) fn add_control_plane(
     vip_groups: &PlannedGroups,
-    state: &State,
-    config: &Config,
     plan: &mut Plan,
+    inputs: &Inputs<'_>,
 ) -> Vec<Vip> {
+    let Inputs { state, config, .. } = inputs;
     let is_routed =
         config.bgp.is_some() || config.routing_table.is_some() || config.routed_by_cloud;
     let groups = if is_routed { configured_groups(state, config) } else { Vec::new() };
-    let served = groups.iter().filter(|group| group.is_served_here(vip_groups, state, config));
-    served.flat_map(|group| add_served_group(group, state, config, plan)).collect()
+    let served = groups.iter().filter(|group| group.is_served_here(vip_groups, inputs));
+    served.flat_map(|group| add_served_group(group, plan, inputs)).collect()
 }
 
-fn add_served_group(
-    group: &ConfiguredGroup<'_>,
-    state: &State,
-    config: &Config,
-    plan: &mut Plan,
-) -> Vec<Vip> {
-    let interface = match named_or_default_interface(group.interface, state, config) {
+fn add_served_group(group: &ConfiguredGroup<'_>, plan: &mut Plan, inputs: &Inputs<'_>) -> Vec<Vip> {
+    let Inputs { state, config, .. } = inputs;
+    let interface = match named_or_default_interface(group.interface, inputs) {
         Ok(interface) => interface,
         Err(error) => {
             plan.report.node_errors.insert(error);
@@ -171,9 +169,9 @@ pub(super) fn routes_incomplete(plan: &Plan, state: &State, config: &Config) -> 
 /// Returns the interface `named`, or that of the default route.
 fn named_or_default_interface<'a>(
     named: Option<&'a InterfaceName>,
-    state: &'a State,
-    config: &Config,
+    inputs: &Inputs<'a>,
 ) -> Result<&'a InterfaceName, NodeError> {
+    let Inputs { state, config, .. } = inputs;
     // With ARP the addresses belong to one segment.
     let detected =
         if config.arp { state.network.default_interface() } else { state.network.uplink() };

@@ -84,12 +84,8 @@ impl ServicePlan {
                     addresses: AddressIndex::new(all),
                     ..Self::default()
                 };
-                self.replace(
-                    &ConnectedServices::default(),
-                    cluster.services(),
-                    &ready_before,
-                    inputs,
-                );
+                let none = ConnectedServices::default();
+                self.replace(&none, cluster.services(), &ready_before, inputs);
             }
         }
     }
@@ -110,8 +106,8 @@ impl ServicePlan {
         set_uplinks(&mut self.traffic_rules, &vip_groups, plan, inputs);
         plan.kernel.traffic_rules = Arc::clone(&self.traffic_rules);
         plan.writes.label_changes =
-            node_labels::label_changes(&self.labels, state, config, &mut plan.report.node_errors);
-        self.routed_vips.add_to(plan, state, config);
+            node_labels::label_changes(&self.labels, &mut plan.report.node_errors, inputs);
+        self.routed_vips.add_to(plan, inputs);
         plan.writes.status_updates = self.status_updates.clone();
         if self.owns_default_group && config.update_status && !state.shutting_down {
             plan.writes.status_updates.extend(leftovers::updates_of_other_types(all));
@@ -153,14 +149,14 @@ impl ServicePlan {
         {
             Arc::make_mut(&mut self.traffic_rules).replace(&connected.vips, traffic_rules);
         }
-        self.routed_vips.replace(&connected.vips, announced, state, config);
+        self.routed_vips.replace(&connected.vips, announced, inputs);
         let occupied = occupied_vips(announced);
         if self.occupied_vips.intersection(&connected.vips).ne(&occupied) {
             let known = Arc::make_mut(&mut self.occupied_vips);
             known.retain(|vip| !connected.vips.contains(vip));
             known.extend(occupied);
         }
-        let labels = node_labels::service_labels(announced, state, config);
+        let labels = node_labels::service_labels(announced, inputs);
         replace(&mut self.labels, &connected.services, labels);
         replace(&mut self.withheld, &connected.services, withheld::find(&classified, inputs));
         let mut status_updates = BTreeMap::new();
@@ -171,8 +167,7 @@ impl ServicePlan {
         if !state.shutting_down {
             self.add_contributions(&mut classified, inputs);
             let finder = ProblemFinder::new(&classified, inputs);
-            let owns_default_group = finder.owns_default_group;
-            self.owns_default_group = owns_default_group;
+            self.owns_default_group = finder.owns_default_group;
             if config.update_status {
                 (status_updates, probes) = writes::status_updates(&finder);
             }
@@ -181,17 +176,16 @@ impl ServicePlan {
                 for warning in judgement.events() {
                     add_warning(&mut warnings, service, warning.clone());
                 }
-                if config.update_status
-                    && let Some(verdict) =
-                        judgement.condition(status_updates.contains_key(&service.key))
-                {
+                let has_update = status_updates.contains_key(&service.key);
+                if let Some(verdict) = judgement.condition(has_update) {
                     self.ready.add(service, verdict, ready_before);
                 }
+                let is_lost =
+                    admission.is_err_and(|why| writes::loses_addresses(service, why, config));
+                if is_lost && self.owns_default_group {
+                    self.refused.insert(service.key.clone());
+                }
             }
-            let refused = classified.not_announced.iter().filter(|(service, reason)| {
-                owns_default_group && writes::loses_addresses(service, reason, config)
-            });
-            self.refused.extend(refused.map(|(service, _)| service.key.clone()));
         }
         replace(&mut self.status_updates, &connected.services, status_updates);
         replace(&mut self.probes, &connected.vips, probes);

@@ -48,7 +48,7 @@ pub(super) fn status_updates(
         let is_prober = eligible.probed_by == ProbedBy::ThisNode;
         let update = if !eligible.has_owner() {
             (owns_default_group || is_prober).then(|| after_probes(eligible, &mut probes)).flatten()
-        } else if let Some(vip_host) = vip_host_update_if_owner(eligible, state, config) {
+        } else if let Some(vip_host) = vip_host_update_if_owner(eligible, inputs) {
             if eligible.announcement().is_routed_without_probe() {
                 probes.extend(rule.wanted_probes(eligible));
             }
@@ -183,9 +183,9 @@ pub(super) fn loses_addresses(
 /// once per epoch: two owners on two segments would otherwise overwrite each other forever.
 fn vip_host_update_if_owner(
     eligible: &EligibleService<'_>,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> Option<Option<VipHost>> {
+    let Inputs { state, config, .. } = inputs;
     let (service, (interface, id)) = (eligible.service, eligible.group.as_ref()?);
     let epoch = state.ownership.owned_group(interface, *id)?.epoch;
     let is_recorded = service.options.vip_host.as_ref() == Some(&config.node.0);

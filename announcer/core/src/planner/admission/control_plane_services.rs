@@ -5,6 +5,7 @@
 use crate::model::config::Config;
 use crate::model::problems::{NotAnnouncedReason, without_remedy};
 use crate::model::state::State;
+use crate::planner::state::Inputs;
 use types::address::Vip;
 use types::annotations::{DSR, EGRESS};
 use types::host_ports;
@@ -33,9 +34,9 @@ fn knows_addresses(state: &State) -> bool {
 /// also applies to one that is ignored, is being deleted, or has a typing error in its request.
 pub(super) fn check_status(
     service: &Service,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> Result<(), NotAnnouncedReason> {
+    let Inputs { state, config, .. } = inputs;
     if !config.class.accepts(service.load_balancer_class.as_deref()) {
         return Ok(());
     }
@@ -44,7 +45,7 @@ pub(super) fn check_status(
             let cause = format!("{vip} is not the control-plane address any more");
             return Err(NotAnnouncedReason::AddressTaken(without_remedy(cause)));
         }
-        check_service(*vip, service, state, config)?;
+        check_service(*vip, service, inputs)?;
     }
     Ok(())
 }
@@ -56,12 +57,11 @@ pub(super) fn check_status(
 pub(super) fn check_request(
     service: &Service,
     vips: &[Vip],
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> Result<bool, NotAnnouncedReason> {
-    let is_of_control_plane = |vip: &Vip| is_control_plane_address(*vip, service, state);
+    let is_of_control_plane = |vip: &Vip| is_control_plane_address(*vip, service, inputs.state);
     let Some(vip) = vips.iter().copied().find(is_of_control_plane) else { return Ok(false) };
-    check_service(vip, service, state, config)?;
+    check_service(vip, service, inputs)?;
     // The addresses of a Service move together.
     if let Some(other) = vips.iter().find(|other| !is_of_control_plane(other)) {
         return Err(NotAnnouncedReason::AddressTaken(NodeProblem::not_announced(
@@ -75,9 +75,9 @@ pub(super) fn check_request(
 fn check_service(
     vip: Vip,
     service: &Service,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> Result<(), NotAnnouncedReason> {
+    let Inputs { state, config, .. } = inputs;
     let obstacle = missing_permission(service, config)
         .or_else(|| used_port(service, state, config))
         .or_else(|| dangerous_feature(service, state, config));

@@ -5,6 +5,7 @@ use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::problems::{MissingAddress, ServiceWarning};
 use crate::model::state::State;
+use crate::planner::state::Inputs;
 use std::collections::BTreeSet;
 use types::address::{Family, Vip};
 use types::kubernetes::Service;
@@ -15,9 +16,9 @@ use types::reason::Reason;
 /// Returns those addresses of the `admitted` Services that have to be left to the routers.
 pub(crate) fn occupied_vips(
     admitted: &[(&Service, Vec<Vip>)],
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> BTreeSet<Vip> {
+    let Inputs { state, config, .. } = inputs;
     let (mut occupied, mut in_status) = (BTreeSet::new(), BTreeSet::new());
     // Without the status, nothing shows that a Service has had the address for years.
     if !config.update_status {

@@ -14,6 +14,7 @@ use crate::model::problems::NodeError;
 use crate::model::reserved_addresses::{NodeAddress, NodeAddressKind, NodeAddresses};
 use crate::model::state::State;
 use crate::model::state::cluster::Cluster;
+use crate::planner::state::Inputs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::address::Vip;
@@ -28,9 +29,9 @@ pub(super) fn is_only_a_vip(
     vip: Vip,
     service: &Service,
     node: &NodeName,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> bool {
+    let Inputs { state, config, .. } = inputs;
     // Other controllers write the real addresses of nodes into a status.
     if !config.update_status {
         return false;

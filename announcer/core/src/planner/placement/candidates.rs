@@ -2,10 +2,8 @@
 
 use crate::model::announcement::Announcement;
 use crate::model::candidates::Candidates;
-use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
 use crate::model::interface_resolver::InterfaceChoice;
-use crate::model::state::State;
 use crate::model::subnets::SubnetScope;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::state::Inputs;
@@ -80,9 +78,9 @@ pub(super) fn restrict_routes(announced: &mut [EligibleService<'_>]) {
 pub(crate) fn no_candidate_reason(
     eligible: &EligibleService<'_>,
     has_no_process: impl Fn(&NodeName) -> bool,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> Option<String> {
+    let Inputs { state, config, .. } = inputs;
     let candidates = eligible.candidates.as_ref()?;
     let EligibleNodes::Only(nodes) = &*candidates.nodes else { return None };
     if state.cluster.awaits_node_labels() && state.cluster.needs_node_labels() {

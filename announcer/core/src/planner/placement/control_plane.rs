@@ -193,12 +193,8 @@ fn wrong_interface(vip: Vip, interface: &InterfaceName, inputs: &Inputs<'_>) -> 
 impl ConfiguredGroup<'_> {
     /// Returns `true` if routes for the addresses should lead to this node: it owns them, if there is an election, and what
     /// serves them is healthy, if there is no ARP.
-    pub(crate) fn is_served_here(
-        &self,
-        vip_groups: &PlannedGroups,
-        state: &State,
-        config: &Config,
-    ) -> bool {
+    pub(crate) fn is_served_here(&self, vip_groups: &PlannedGroups, inputs: &Inputs<'_>) -> bool {
+        let Inputs { state, config, .. } = inputs;
         let id = GroupId::from(&self.name);
         let is_owned = vip_groups.by_interface.iter().any(|(interface, groups)| {
             groups.contains_key(&id) && state.ownership.owned_group(interface, id).is_some()

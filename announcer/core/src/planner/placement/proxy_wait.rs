@@ -14,7 +14,7 @@ use crate::model::state::cluster::ClusterEvent;
 use crate::model::state::health::HealthEvent;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::plan::EndpointChecks;
-use crate::planner::state::{Event, PlannerState};
+use crate::planner::state::{Event, Inputs, PlannerState};
 use std::collections::BTreeSet;
 use types::kubernetes::TrafficPolicy;
 
@@ -66,11 +66,8 @@ pub(crate) fn plan_checks(state: &State, config: &Config) -> EndpointChecks {
 }
 
 /// Sets [`EligibleService::waiting_vips`]. Routers do not look at ports, so a shared address waits for all its Services.
-pub(super) fn set_waiting_vips(
-    announced: &mut [EligibleService<'_>],
-    state: &State,
-    config: &Config,
-) {
+pub(super) fn set_waiting_vips(announced: &mut [EligibleService<'_>], inputs: &Inputs<'_>) {
+    let Inputs { state, config, .. } = inputs;
     let health = &state.health;
     let mut waiting = BTreeSet::new();
     for eligible in announced.iter().filter(|eligible| eligible.is_ecmp()) {

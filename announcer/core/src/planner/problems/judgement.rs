@@ -72,6 +72,11 @@ impl ServiceProblem {
         }
     }
 
+    /// Leaves the Event to another `reporter` than the condition.
+    pub(super) fn event_by(self, reporter: Reporter) -> Self {
+        Self { event_by: reporter, ..self }
+    }
+
     /// Keeps it out of the condition for a while.
     pub(super) fn if_it_lasts(self) -> Self {
         Self { urgency: Urgency::IfItLasts, ..self }

@@ -43,27 +43,24 @@ pub(crate) fn reason(
     owns_default_group: bool,
     inputs: &Inputs<'_>,
 ) -> Option<String> {
-    let Inputs { state, config, .. } = inputs;
+    let config = inputs.config;
     if !eligible.announcement().is_announced() {
         return None;
     }
     let is_absent = |node: &NodeName| has_no_process(node, eligible, inputs);
-    if owns_default_group
-        && let Some(reason) = no_candidate_reason(eligible, is_absent, state, config)
-    {
+    if owns_default_group && let Some(reason) = no_candidate_reason(eligible, is_absent, inputs) {
         return Some(reason);
     }
     if owns_default_group
         && let Some(nodes) = required_nodes(eligible)
-        && nodes.keys().all(|node| has_no_process(node, eligible, inputs))
+        && nodes.keys().all(is_absent)
     {
         return Some(pods_without_process_message(nodes, config));
     }
 
     let recorded = eligible.service.options.vip_host.clone().map(NodeName);
     // An owner would have written its name to the Service.
-    let is_unrecorded = owns_default_group
-        && recorded.as_ref().is_none_or(|node| has_no_process(node, eligible, inputs));
+    let is_unrecorded = owns_default_group && recorded.as_ref().is_none_or(is_absent);
     let (_, identity) = &eligible.placement.group;
 
     if let Some(message) = missing_interface_message(eligible) {
@@ -104,10 +101,9 @@ pub(crate) fn reason(
 pub(super) fn has_no_candidate(
     eligible: &EligibleService<'_>,
     is_absent: impl Fn(&NodeName) -> bool,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> bool {
-    no_candidate_reason(eligible, &is_absent, state, config).is_some()
+    no_candidate_reason(eligible, &is_absent, inputs).is_some()
         || required_nodes(eligible).is_some_and(|nodes| nodes.keys().all(is_absent))
 }
 
@@ -126,7 +122,7 @@ pub(crate) fn groups_without_candidate<'a>(
             }
             has_no_process(node, eligible, inputs)
         };
-        if has_no_candidate(eligible, is_absent, state, config) {
+        if has_no_candidate(eligible, is_absent, inputs) {
             groups.insert(&eligible.placement.group);
         }
     }

@@ -1,11 +1,11 @@
 //! Checks and texts of single warnings. [`super::problems`] decides their order, and who reports them.
 
-use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
 use crate::model::problems::{ENDPOINTS_FORBIDDEN, ServiceWarning};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::placement::groups::requested_lease;
+use crate::planner::state::Inputs;
 use crate::port_filter;
 use types::address::Vip;
 use types::annotations::SERVICE_INTERFACE;
@@ -74,9 +74,9 @@ fn ignored_interface_warning(eligible: &EligibleService<'_>) -> Option<ServiceWa
 /// Returns why clients do not reach a Service that this node owns.
 pub(super) fn unreachable_on_owner(
     eligible: &EligibleService<'_>,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> Option<String> {
+    let Inputs { state, config, .. } = inputs;
     let (node, (interface, _)) = (&config.node, eligible.group.as_ref()?);
     if eligible.eligible_nodes.health_of(node).is_none() {
         return Some(format!(
@@ -118,9 +118,9 @@ pub(super) fn missing_pod_on_owner(
 /// Returns the warning for a Service that needs a pod on its node, while no Node has the name of this one.
 pub(super) fn unknown_node(
     eligible: &EligibleService<'_>,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> Option<ServiceWarning> {
+    let Inputs { state, config, .. } = inputs;
     let needs_node = matches!(eligible.eligible_nodes, EligibleNodes::Only(_));
     if !needs_node || !state.cluster.is_unknown_node(&config.node) {
         return None;

@@ -1,12 +1,11 @@
 //! The warnings for a layer 2 address that is not in a working prefix of its owner's link.
 
-use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
 use crate::model::interface::InterfaceName;
 use crate::model::on_link::{AddressLocation, locate};
 use crate::model::problems::ServiceWarning;
 use crate::model::vip_groups::EligibleNodes;
-use crate::planner::state::PlannerState;
+use crate::planner::state::{Inputs, PlannerState};
 use types::address::{Family, Vip};
 use types::reason::Reason;
 use types::text::short_list;
@@ -38,20 +37,9 @@ pub(crate) fn vips_outside_subnets(
     eligible.vips().filter(is_outside).collect()
 }
 
-/// Returns the warnings for addresses that are not in a working prefix of their link. They are for
-/// the owner: other nodes may lack the interface.
-pub(crate) fn subnet_warnings(
-    eligible: &EligibleService<'_>,
-    all: &PlannerState,
-) -> Vec<ServiceWarning> {
-    let warnings =
-        [outside_subnets_warning(eligible, all), deprecated_prefix_warning(eligible, all)];
-    warnings.into_iter().flatten().collect()
-}
-
 /// This has a reason of its own, because the cloud provider replaces some addresses on
 /// `OutsideSubnets`, and a router that only lacks its uplink takes the prefix up again.
-fn deprecated_prefix_warning(
+pub(super) fn deprecated_prefix(
     eligible: &EligibleService<'_>,
     all: &PlannerState,
 ) -> Option<ServiceWarning> {
@@ -77,7 +65,7 @@ fn deprecated_prefix_warning(
     None
 }
 
-fn outside_subnets_warning(
+pub(super) fn outside_subnets(
     eligible: &EligibleService<'_>,
     all: &PlannerState,
 ) -> Option<ServiceWarning> {
@@ -101,12 +89,11 @@ fn outside_subnets_warning(
 /// Returns the warning for an address whose subnet other nodes have, and this owner lacks. The addresses
 /// of a Service stay together, so the subnet of another one has brought it here. The reason is not
 /// `OutsideSubnets`, because another owner would do, and the cloud provider must not replace the address.
-pub(super) fn missing_subnet_warning(
+pub(super) fn missing_subnet(
     eligible: &EligibleService<'_>,
-    all: &PlannerState,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> Option<ServiceWarning> {
-    let state = &all.common;
+    let Inputs { all, state, config, .. } = inputs;
     let (interface, _) = eligible.group.as_ref()?;
     let (choice, _) = &eligible.placement.group;
     let (required, scope) = choice.required_subnet()?;

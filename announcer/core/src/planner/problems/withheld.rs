@@ -46,7 +46,7 @@ pub(crate) fn find(
     }
     // Addresses with an owner stay in their election, which knows that it has no candidate.
     for eligible in classified.announced.iter().filter(|eligible| eligible.is_ecmp()) {
-        if has_no_candidate(eligible, |_| false, state, config) {
+        if has_no_candidate(eligible, |_| false, inputs) {
             let vips = eligible.vips().collect();
             withheld.insert(eligible.service.key.clone(), Withheld { vips, error: None });
         }

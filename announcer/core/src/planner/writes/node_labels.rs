@@ -1,11 +1,10 @@
 //! Labels of this Node that list the Services it announces, in the format of kube-vip.
 
-use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
 use crate::model::problems::NodeError;
-use crate::model::state::State;
 use crate::planner::placement::groups::PlannedGroups;
 use crate::planner::plan::LabelChanges;
+use crate::planner::state::Inputs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use types::address::Vip;
@@ -26,9 +25,9 @@ pub(crate) struct ServiceLabel {
 /// Returns the labels for those of the `announced` Services that this node announces.
 pub(crate) fn service_labels(
     announced: &[EligibleService<'_>],
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> BTreeMap<ServiceKey, ServiceLabel> {
+    let Inputs { state, config, .. } = inputs;
     let served = announced.iter().filter(|eligible| {
         config.label_node && !state.shutting_down && eligible.is_served_here(state, config)
     });
@@ -43,10 +42,10 @@ pub(crate) fn service_labels(
 /// Returns the labels to change so that the Node has `service_labels`; none until the Node is known.
 pub(crate) fn label_changes(
     service_labels: &BTreeMap<ServiceKey, ServiceLabel>,
-    state: &State,
-    config: &Config,
     node_errors: &mut BTreeSet<NodeError>,
+    inputs: &Inputs<'_>,
 ) -> LabelChanges {
+    let Inputs { state, config, .. } = inputs;
     let Some(node) = state.cluster.node(&config.node).filter(|_| config.label_node) else {
         return LabelChanges::new();
     };
@@ -76,9 +75,9 @@ pub(crate) fn label_changes(
 /// watched, and the label is always in the plan: it is written at the start and when the owner changes.
 pub(crate) fn control_plane_label(
     vip_groups: &PlannedGroups,
-    state: &State,
-    config: &Config,
+    inputs: &Inputs<'_>,
 ) -> Option<(String, Option<String>)> {
+    let Inputs { state, config, .. } = inputs;
     if !config.label_node || config.control_plane.is_none() {
         return None;
     }
