@@ -25,12 +25,10 @@ use crate::pool_networks::plan::NetworkProblems;
 use crate::pool_networks::service_vlans::ServiceVlans;
 use crate::port_mapping::record::Outcomes;
 use crate::restart_check::planning::{RestartCheckEvent, RestartCheckState};
-use crate::status::ServiceReport;
 use crate::{dhcp, dsr, egress, port_mapping};
 use std::collections::BTreeSet;
 use types::address::{AddressRequest, AddressSource, InvalidVipError, MacAddress, Vip};
 use types::kubernetes::{NodeName, Service, ServiceKey};
-use types::node_status::ServiceStatus;
 
 /// What a feature has found out: its complete set, unless it names one Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -245,20 +243,5 @@ impl Features {
     /// Returns whether the cloud, if there is one, moves addresses to this node.
     pub(super) fn cloud_access(&self) -> CloudAccess {
         self.cloud.access()
-    }
-
-    /// Adds what features know to the `report` for `kube-vip status`.
-    pub(super) fn add_dhcp_leases_to_report(&self, report: &mut ServiceReport) {
-        report.dhcp_leases = dhcp::planning::report(&self.dhcp);
-    }
-
-    /// Adds what features know of `service`, which has `vips`, to its entry in that report.
-    pub(super) fn add_port_mapping_statuses(
-        &self,
-        status: &mut ServiceStatus,
-        service: &Service,
-        vips: &[Vip],
-    ) {
-        status.port_mappings = port_mapping::plan::statuses(service, vips, &self.port_mappings);
     }
 }

@@ -12,9 +12,10 @@ use crate::planner::problems::ProblemFinder;
 use crate::planner::state::Inputs;
 use crate::status::ServiceReport;
 use crate::status::candidates::candidates_statuses;
+use crate::{dhcp, port_mapping};
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
-use types::kubernetes::{Node, NodeName, Role, Service, ServiceKey};
+use types::kubernetes::{Node, Role, Service, ServiceKey};
 use types::node_status::problem::{NodeProblem, ServiceCause};
 use types::node_status::{MAX_ROUTED_NODES, RoutedAddressStatus, RoutedNodeStatus, ServiceStatus};
 
@@ -29,30 +30,27 @@ pub(crate) fn service_report(
     set_candidates(&mut classified.without_endpoints, &mut CandidateFinder::new(inputs));
     classified.announced.append(&mut classified.without_endpoints);
     let status = |service: &Service| {
-        let reason = reasons.get(&service.key);
-        let mut status = ServiceStatus {
+        let (reason, outcomes) = (reasons.get(&service.key), &all.features.port_mappings);
+        ServiceStatus {
             service: service.key.to_string(),
             announced: reason.is_none(),
             cause: reason.map(|(cause, _)| *cause),
             why: reason.map(|(_, problem)| problem.to_string()),
-            port_mappings: Vec::new(),
-        };
-        all.features.add_port_mapping_statuses(&mut status, service, &all.vips_of(service));
-        status
+            port_mappings: port_mapping::plan::statuses(service, &all.vips_of(service), outcomes),
+        }
     };
-    let unknown_node = state
-        .cluster
-        .is_unknown_node(&config.node)
-        .then(|| NodeError::NodeUnknown(config.node.clone()));
     let mut report = ServiceReport {
         by_vip: all.services_by_vip(),
         services: state.cluster.services().map(status).collect(),
         routed,
         candidates: candidates_statuses(&classified.announced, state),
         remote_nodes: remote_nodes(state, config),
-        notes: unknown_node.map(|error| error.to_string()).into_iter().collect(),
+        dhcp_leases: dhcp::planning::report(&all.features.dhcp),
         ..ServiceReport::default()
     };
+    if state.cluster.is_unknown_node(&config.node) {
+        report.notes.push(NodeError::NodeUnknown(config.node.clone()).to_string());
+    }
     let failed_checks = assess(state, config, all.features.cloud_access()).failed_checks;
     for check in failed_checks {
         report.notes.push(check.to_string());
@@ -66,7 +64,6 @@ pub(crate) fn service_report(
             report.not_announced.entry(problem).or_default().push(key);
         }
     }
-    all.features.add_dhcp_leases_to_report(&mut report);
     report
 }
 
@@ -88,73 +85,43 @@ fn not_announced(finder: &ProblemFinder<'_>) -> BTreeMap<ServiceKey, (ServiceCau
 
 /// Returns the addresses that every node announces which can serve them; none where one owner is elected.
 fn routed_addresses(announced: &[EligibleService<'_>], state: &State) -> Vec<RoutedAddressStatus> {
-    let mut by_vip: BTreeMap<Vip, (Vec<&ServiceKey>, ServingNodes<'_>)> = BTreeMap::new();
+    let mut by_vip: BTreeMap<Vip, (Vec<String>, Vec<&EligibleNodes>)> = BTreeMap::new();
     for eligible in announced.iter().filter(|eligible| eligible.is_ecmp()) {
         for vip in eligible.vips().filter(|vip| !eligible.unconfirmed_vips.contains(vip)) {
-            let (services, nodes) = by_vip.entry(vip).or_default();
-            services.push(&eligible.service.key);
+            let (services, serving) = by_vip.entry(vip).or_default();
+            services.push(eligible.service.key.to_string());
             if eligible.own_vips().any(|own| own == vip) {
-                nodes.add(eligible.nodes_for(vip));
+                serving.push(eligible.nodes_for(vip));
             }
         }
     }
-    let mut all_nodes: Vec<&Node> = state.cluster.nodes().collect();
-    sort_by_health(&mut all_nodes);
+    // Sorted once: there may be a thousand nodes, and ten thousand addresses.
+    let all_nodes = by_health(state.cluster.nodes());
     let routed = by_vip.into_iter().map(|(vip, (services, serving))| {
-        let (node_count, nodes) = match serving {
-            ServingNodes::All => (
-                all_nodes.len(),
-                all_nodes.iter().map(routed_node_status).take(MAX_ROUTED_NODES).collect(),
-            ),
-            ServingNodes::Only(names) => {
-                let mut nodes: Vec<&Node> =
-                    names.iter().filter_map(|name| state.cluster.node(name)).collect();
-                sort_by_health(&mut nodes);
-                (nodes.len(), nodes.iter().map(routed_node_status).take(MAX_ROUTED_NODES).collect())
-            }
-        };
-        RoutedAddressStatus {
-            address: vip.ip(),
-            services: services.into_iter().map(ToString::to_string).collect(),
-            nodes,
-            node_count,
-        }
+        let some_nodes = only_nodes(&serving, state);
+        let nodes = some_nodes.as_ref().unwrap_or(&all_nodes);
+        let listed = nodes.iter().take(MAX_ROUTED_NODES).map(|node| RoutedNodeStatus {
+            node: node.name.0.clone(),
+            health: Role::Services.health_word(node.health).to_owned(),
+        });
+        let (nodes, node_count) = (listed.collect(), nodes.len());
+        RoutedAddressStatus { address: vip.ip(), services, nodes, node_count }
     });
     routed.collect()
 }
 
-/// Nodes that announce an address. All of them are not listed for each: there may be a thousand, and ten thousand
-/// addresses.
-enum ServingNodes<'a> {
-    All,
-    Only(BTreeSet<&'a NodeName>),
-}
-
-impl Default for ServingNodes<'_> {
-    fn default() -> Self {
-        Self::Only(BTreeSet::new())
+/// Returns the nodes that serve an address for any of its Services; `None` if all do.
+fn only_nodes<'a>(serving: &[&EligibleNodes], state: &'a State) -> Option<Vec<&'a Node>> {
+    let mut names = BTreeSet::new();
+    for eligible in serving {
+        let EligibleNodes::Only(nodes) = eligible else { return None };
+        names.extend(nodes.keys().filter(|name| eligible.may_serve(name)));
     }
+    Some(by_health(names.into_iter().filter_map(|name| state.cluster.node(name))))
 }
 
-impl<'a> ServingNodes<'a> {
-    fn add(&mut self, eligible_nodes: &'a EligibleNodes) {
-        match (&mut *self, eligible_nodes) {
-            (Self::All, _) => {}
-            (_, EligibleNodes::All | EligibleNodes::Preferred(_)) => *self = Self::All,
-            (Self::Only(names), EligibleNodes::Only(nodes)) => {
-                names.extend(nodes.keys().filter(|name| eligible_nodes.may_serve(name)));
-            }
-        }
-    }
-}
-
-fn sort_by_health(nodes: &mut [&Node]) {
+fn by_health<'a>(nodes: impl Iterator<Item = &'a Node>) -> Vec<&'a Node> {
+    let mut nodes: Vec<_> = nodes.collect();
     nodes.sort_by_key(|node| (node.health, &node.name));
-}
-
-fn routed_node_status(node: &&Node) -> RoutedNodeStatus {
-    RoutedNodeStatus {
-        node: node.name.0.clone(),
-        health: Role::Services.health_word(node.health).to_owned(),
-    }
+    nodes
 }
