@@ -76,10 +76,12 @@ impl History {
         let mut planner = Planner::new(self.config.clone());
         let (mut now, mut plan) = (Time::START, Plan::default());
         let first = [Step::Wait(0)];
+        let mut listed = start();
         if !self.may_read_endpoints {
-            planner.handle_input(now, Event::Cluster(ClusterEvent::EndpointSlicesForbidden));
+            listed.retain(|event| *event != Event::Cluster(ClusterEvent::EndpointSlicesSynced));
+            listed.push(Event::Cluster(ClusterEvent::EndpointSlicesForbidden));
         }
-        for event in start().into_iter().chain([address("192.0.2.11", 24, false)]) {
+        for event in listed.into_iter().chain([address("192.0.2.11", 24, false)]) {
             planner.handle_input(now, event);
         }
         for step in first.iter().chain(&self.steps) {
