@@ -95,12 +95,16 @@
 //! | `labels: {example.com/label: null}` | labels of this Node to change; `null`: remove |
 //! | `warnings: {shop/web: {reason: AddressTaken, mentions: shop/b}}` | Events of Services; compared like `statuses` |
 //! | `delayedWarnings: {shop/web: {reason: NoEndpoints}}` | the same for those that are reported after ten seconds |
+//! | `conditions: {shop/web: False NoEndpoints}` | status and reason of the condition `kube-vip.io/Ready` that this node writes within ten seconds |
+//! | `notAnnounced: {shop/web: noEndpoints}` | the Services that `/status` does not call announced, each with its `cause` |
 //! | `probes: [192.0.2.10]` | addresses to probe before they go into a status |
 //! | `requestedInterfaces: [eth1]` | interfaces that only Services need |
 //! | `poolGateways: {eth1: [203.0.113.1]}` | gateways of pools, which the election asks as witnesses |
 //! | `vlans: [eth1.200]` | VLAN interfaces to create |
 //! | `routedToGateway: {eth1: [203.0.113.96/28]}` | addresses whose return traffic goes to the gateway of their pool |
 //! | `problems: [no default route]` | problems of this node |
+//!
+//! A step that expects a warning has to name `conditions` and `notAnnounced`, too: all three follow from one judgement.
 //!
 //! Fields of a status: `ingress`, `ports` and `ipMode` of its entries, `shared` (addresses that another Service had first), `usedByNodes`, `pool` (its record), `node`, `epoch`, `portMappings` and `resourceVersion`; `null` is
 //! a field that stays as it is. Fields of a peer: `port`, `localAS`, `peerAS`, `routerID`, `password`, `source`,
@@ -123,6 +127,7 @@ mod view;
 
 use announcer::config::{self, Environment};
 use announcer_core::model::config::Config;
+use announcer_core::planner::problems::warning_schedule::WARNING_DELAY;
 use announcer_core::planner::{Plan, Planner, StatusUpdate};
 use anyhow::{Context, Result, anyhow, ensure};
 use given::Given;
@@ -195,38 +200,69 @@ fn check(file: &Path) -> Result<()> {
     run(&case)
 }
 
-/// Applies the facts of each step and compares the plan after it.
+/// A planner that has got the facts of some steps.
+struct Run<'a> {
+    planner: Planner,
+    given: Given<'a>,
+    now: Time,
+    plan: Plan,
+}
+
+impl<'a> Run<'a> {
+    fn after(steps: &[Step], start: &Start, config: &'a Config) -> Result<Self> {
+        let (planner, given) = (Planner::new(config.clone()), Given::new(config));
+        let mut run = Self { planner, given, now: Time::START, plan: Plan::default() };
+        if *start == Start::Usual {
+            for event in run.given.usual_start()? {
+                run.planner.handle_input(run.now, event);
+            }
+        }
+        for step in steps {
+            for entry in &step.given {
+                for event in run.given.events(entry).with_context(|| entry.to_string())? {
+                    run.planner.handle_input(run.now, event);
+                }
+            }
+            run.wait(Duration::from_secs(step.seconds));
+        }
+        Ok(run)
+    }
+
+    fn wait(&mut self, time: Duration) {
+        let end = self.now + time;
+        while let Some(timeout) = self.planner.next_timeout().filter(|at| *at <= end + REPORT_DELAY)
+        {
+            self.now = timeout;
+            if let Some(next) = self.planner.handle_timeout(timeout).pop() {
+                self.plan = next;
+            }
+        }
+        self.now = self.now.max(end);
+    }
+}
+
+/// Compares the plan after each step. The steps before it are played anew, because waiting for the conditions takes time.
 fn run(case: &Case) -> Result<()> {
     let config = config(&case.config)?;
-    let mut planner = Planner::new(config.clone());
-    let mut now = Time::START;
-    let mut given = Given::new(&config);
-    if case.start == Start::Usual {
-        for event in given.usual_start()? {
-            planner.handle_input(now, event);
-        }
-    }
-    let mut plan = Plan::default();
     for (index, step) in case.steps.iter().enumerate() {
         let place = || format!("step {}", index + 1);
-        for entry in &step.given {
-            let events = given.events(entry).with_context(|| entry.to_string());
-            for event in events.with_context(place)? {
-                planner.handle_input(now, event);
-            }
-        }
-        let end = now + Duration::from_secs(step.seconds);
-        while let Some(timeout) = planner.next_timeout().filter(|at| *at <= end + REPORT_DELAY) {
-            now = timeout;
-            if let Some(next) = planner.handle_timeout(now).pop() {
-                plan = without_ready(next, &planner);
-            }
-        }
-        now = now.max(end);
-        let found = view::readable(&plan, &config);
+        let mut run =
+            Run::after(&case.steps[..=index], &case.start, &config).with_context(place)?;
+        let mut found = view::readable(&without_ready(run.plan.clone(), &run.planner), &config);
+        found.insert("notAnnounced".to_owned(), view::not_announced(&run.planner));
+        run.wait(WARNING_DELAY);
+        found.insert("conditions".to_owned(), view::conditions(&run.plan));
         ensure!(!step.plan.is_empty(), "{}: nothing is compared", place());
+        let expects =
+            |key| step.plan.get(key).and_then(Value::as_object).is_some_and(|all| !all.is_empty());
+        if expects("warnings") || expects("delayedWarnings") {
+            for key in ["conditions", "notAnnounced"] {
+                ensure!(step.plan.contains_key(key), "{}: add {key}: {}", place(), found[key]);
+            }
+        }
         for (key, expected) in &step.plan {
-            let known = !BY_SERVICE.contains(&key.as_str()) || given.knows_services_of(expected);
+            let known =
+                !BY_SERVICE.contains(&key.as_str()) || run.given.knows_services_of(expected);
             ensure!(known, "{}: {key} names a Service that was not given: {expected}", place());
             let found = found.get(key).with_context(|| format!("unknown key {key}"))?;
             compare(key, expected, found).with_context(place)?;
@@ -235,8 +271,7 @@ fn run(case: &Case) -> Result<()> {
     Ok(())
 }
 
-/// Takes the condition `kube-vip.io/Ready` out of the writes of `plan`. Case files are about the rest of the status, and their
-/// Services lack it; its cases are in announcer/core/src/planner/tests/ready.rs.
+/// Takes the condition `kube-vip.io/Ready` out of the writes of `plan`. It has a key of its own, and the Services of case files lack it.
 fn without_ready(mut plan: Plan, planner: &Planner) -> Plan {
     let cluster = &planner.state().common.cluster;
     plan.writes.status_updates.retain(|key, update| {

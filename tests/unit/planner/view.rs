@@ -9,7 +9,8 @@ use announcer_core::model::problems::{NodeError, Warnings};
 use announcer_core::model::traffic_rules::{OpenPorts, RestrictedPorts, TrafficRules};
 use announcer_core::model::vip_groups::{EligibleNodes, VipGroups};
 use announcer_core::planner::{
-    ElectionPlan, FeaturePlans, KernelPlan, Plan, ReportPlan, RoutingPlan, StatusUpdate, WritePlan,
+    ElectionPlan, FeaturePlans, KernelPlan, Plan, Planner, ReportPlan, RoutingPlan, StatusUpdate,
+    WritePlan,
 };
 use announcer_core::pool_networks::plan::NetworkPlan;
 use serde_json::{Map, Value, json};
@@ -351,6 +352,26 @@ fn status(write: &StatusUpdate) -> Value {
         "portMappings": port_mappings,
         "resourceVersion": version.0,
     })
+}
+
+/// Shows status and reason of the conditions that `plan` writes.
+pub(crate) fn conditions(plan: &Plan) -> Value {
+    let written = plan.writes.status_updates.iter().filter_map(|(key, update)| {
+        let ready = update.conditions.as_ref()?.ready.as_ref()?;
+        let status = if ready.is_true() { "True" } else { "False" };
+        let reason = ready.problem().map_or_else(|| format!("{ready:?}"), |it| it.reason.clone());
+        Some((key.to_string(), format!("{status} {reason}")))
+    });
+    written.collect()
+}
+
+/// Shows the cause of each Service that `/status` does not call announced.
+pub(crate) fn not_announced(planner: &Planner) -> Value {
+    let services = planner.service_report().services.into_iter();
+    services
+        .filter(|entry| !entry.announced)
+        .map(|entry| (entry.service, json!(entry.cause)))
+        .collect()
 }
 
 /// Shows the warnings that are reported at once, or those that are not. Several of one Service are joined.

@@ -14,11 +14,15 @@ steps:
     plan:
       peers: {}
       warnings: {shop/web: {reason: NoBGPPeer, mentions: there is no peer}}
+      conditions: {shop/web: True NoBGPPeer}
+      notAnnounced: {}
   - given:
       - pools:
           pool-public: "{addresses: 192.0.2.0/28, announce: bgp, peers: [tor]}"
     plan:
       warnings: {shop/web: {reason: NoBGPPeer, mentions: peer-tor}}
+      conditions: {shop/web: True NoBGPPeer}
+      notAnnounced: {}
   - given:
       - pools:
           pool-public: "{addresses: 192.0.2.0/28, announce: bgp, peers: [tor]}"

@@ -20,6 +20,8 @@ steps:
       vips: {eth0: {default: []}}
       statuses: {}
       warnings: {shop/web: {reason: AwaitsDHCP}}
+      conditions: {shop/web: False NoAddress}
+      notAnnounced: {shop/web: dhcp}
   - given:
       - {leased: {web: [192.0.2.10]}}
     plan:

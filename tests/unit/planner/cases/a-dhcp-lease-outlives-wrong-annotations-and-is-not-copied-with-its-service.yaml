@@ -51,3 +51,5 @@ steps:
     plan:
       vips: {eth0: {default: [192.0.2.11, 192.0.2.12, 192.0.2.13]}}
       warnings: {shop/typo: {reason: DHCPRefused, mentions: keeping}}
+      conditions: {shop/copy: False NoAddress}
+      notAnnounced: {shop/copy: dhcp}

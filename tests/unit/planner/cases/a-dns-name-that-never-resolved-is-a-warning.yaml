@@ -22,3 +22,5 @@ steps:
         shop/web: {reason: NameNotResolved, mentions: "web.example.com: no such name"}
         shop/mail: {reason: NameNotResolved, mentions: "mail.example.com: no such name"}
         shop/typo: {reason: AddressInvalid, mentions: b_c.example.com}
+      conditions: {shop/typo: False AddressInvalid, shop/web: False NameNotResolved}
+      notAnnounced: {shop/typo: addressInvalid, shop/web: nameNotResolved}

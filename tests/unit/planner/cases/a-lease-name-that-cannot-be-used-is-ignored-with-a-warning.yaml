@@ -21,3 +21,5 @@ steps:
     plan:
       vips: {eth0: {192.0.2.10: [192.0.2.10], default: [192.0.2.11]}}
       warnings: {shop/a: {reason: LeaseNameIgnored}, shop/b: {reason: LeaseNameIgnored}}
+      conditions: {}
+      notAnnounced: {}

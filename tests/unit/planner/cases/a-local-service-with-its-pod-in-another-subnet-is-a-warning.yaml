@@ -13,6 +13,8 @@ steps:
     plan:
       candidates: {192.0.2.10: {}}
       delayedWarnings: {shop/web: {reason: NotAnnounced, mentions: an address in 192.0.2.0/24}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: noCandidate}
   - given:
       - {endpoints: {shop/web: [n1, n3]}}
     plan:

@@ -13,21 +13,29 @@ steps:
     plan:
       vips: {eth0: {default: [192.0.2.10]}}
       delayedWarnings: {shop/web: {reason: NotAnnounced, mentions: grant list and watch}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: poolUnknown}
   - given:
       - {pools: null}
     plan:
       vips: {eth0: {default: [192.0.2.10]}}
       delayedWarnings: {shop/web: {reason: NotAnnounced, mentions: does not exist}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: poolUnknown}
   - given:
       - {pools: {pool-dmz: "{addresses: 192.0.2.16/28, anounce: layer2}"}}
     plan:
       vips: {eth0: {default: [192.0.2.10]}}
       delayedWarnings: {shop/web: {reason: NotAnnounced, mentions: that pool is invalid}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: poolUnknown}
   - given:
       - {pools: {pool-dmz: "{addresses: 192.0.2.16/28}"}}
     plan:
       vips: {eth0: {default: [192.0.2.10]}}
       delayedWarnings: {shop/web: {reason: NotAnnounced, mentions: no pool of the ConfigMap}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: poolUnknown}
   - given:
       - {pools: {pool-dmz: "{addresses: 192.0.2.16/28, announce: layer2}"}}
     plan:

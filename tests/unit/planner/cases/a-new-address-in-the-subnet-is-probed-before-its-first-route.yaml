@@ -30,6 +30,8 @@ steps:
       statuses: {}
       warnings: {shop/web: {reason: AddressConflict, mentions: another host answers for 198.51.100.10}}
       delayedWarnings: {}
+      conditions: {shop/web: False AddressConflict}
+      notAnnounced: {shop/web: notReady}
   - given:
       - {probed: {198.51.100.10: false}}
     plan:

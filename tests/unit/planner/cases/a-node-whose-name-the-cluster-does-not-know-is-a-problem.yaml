@@ -15,6 +15,8 @@ steps:
     plan:
       problems: [no Node n1]
       warnings: {shop/web: {reason: NodeUnknown, mentions: vip_nodename}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: notReady}
   - given:
       - {kind: Node, metadata: {name: n1}}
     plan:

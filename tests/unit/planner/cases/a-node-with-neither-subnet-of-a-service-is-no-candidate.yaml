@@ -14,6 +14,8 @@ steps:
     plan:
       candidates: {192.0.2.10: {}}
       delayedWarnings: {shop/web: {reason: NotAnnounced, mentions: its pods are on n3}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: noCandidate}
   - given:
       - {endpoints: {shop/web: [n1, n3]}}
     plan:
@@ -33,3 +35,5 @@ steps:
     plan:
       candidates: {192.0.2.10: {n1: healthy, n2: healthy}}
       warnings: {shop/web: {reason: OwnerLacksSubnet, mentions: "2001:db8:a::10 is announced by node n1, which has no address in 2001:db8:a::/64"}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: notReady}

@@ -15,6 +15,8 @@ steps:
     plan:
       vips: {eth0: {default: [192.0.2.10]}}
       warnings: {shop/web: {reason: NotAllowed, mentions: not for namespace shop}}
+      conditions: {shop/web: False NotAllowed}
+      notAnnounced: {shop/web: notAllowed}
   - given:
       - kind: Service
         metadata: {namespace: shop, name: web, annotations: {kube-vip.io/loadbalancerIPs: 192.0.2.17}}
@@ -30,3 +32,5 @@ steps:
     plan:
       vips: {eth0: {default: [192.0.2.10]}}
       delayedWarnings: {shop/web: {reason: NotAnnounced, mentions: 192.0.2.40 is not in that pool}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: poolUnknown}

@@ -15,3 +15,5 @@ steps:
     plan:
       statuses: {}
       warnings: {shop/web: {reason: AddressTaken}}
+      conditions: {}
+      notAnnounced: {shop/web: addressTaken}

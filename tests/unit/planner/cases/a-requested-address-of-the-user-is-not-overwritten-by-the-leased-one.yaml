@@ -14,6 +14,8 @@ steps:
       - {leased: {web: [192.0.2.10]}}
     plan:
       warnings: {shop/web: {reason: DHCPRefused, mentions: not 192.0.2.77}}
+      conditions: {}
+      notAnnounced: {}
       statuses:
         shop/web:
           dhcp:

@@ -52,3 +52,5 @@ steps:
       vips: {eth0: {default: [192.0.2.10]}}
       services: {default: [shop/link, shop/name, shop/web]}
       warnings: {shop/copy: {reason: DHCPRefused, mentions: shop/web}}
+      conditions: {shop/copy: False DHCPRefused}
+      notAnnounced: {shop/copy: dhcp}

@@ -11,3 +11,5 @@ steps:
     plan:
       vips: {eth0: {controlPlane: [192.0.2.40], default: []}}
       warnings: {shop/web: {reason: AddressTaken, mentions: control-plane address}}
+      conditions: {shop/web: False AddressTaken}
+      notAnnounced: {shop/web: addressTaken}

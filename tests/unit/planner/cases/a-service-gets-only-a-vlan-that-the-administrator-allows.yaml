@@ -19,6 +19,8 @@ steps:
       vlans: [eth0.200]
       warnings:
         shop/web: {reason: FeatureUnsupported, mentions: kube-vip.io/serviceInterface}
+      conditions: {}
+      notAnnounced: {}
   - given:
       - {pools: {pool-dmz: "{addresses: 203.0.113.96/28, interface: eth0, vlan: 100}"}}
       - {link: {name: eth0.100}}
@@ -31,6 +33,8 @@ steps:
       vips: {eth0: {default: [192.0.2.11]}}
       warnings:
         shop/web: {reason: FeatureUnsupported, mentions: svc_vlans}
+      conditions: {}
+      notAnnounced: {}
   - given:
       - {link: {name: eth0.200}}
       - kind: Service
@@ -51,3 +55,5 @@ steps:
       - {owned: {eth0.200: {default@eth0.200: [192.0.2.11]}}}
     plan:
       warnings: {shop/web: {reason: OutsideSubnets GatewayNotUsed, mentions: eth0.200}}
+      conditions: {}
+      notAnnounced: {}

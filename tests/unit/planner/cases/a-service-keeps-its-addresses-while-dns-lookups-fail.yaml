@@ -23,6 +23,8 @@ steps:
       vips: {eth0: {default: [192.0.2.10]}}
       statuses: {}
       warnings: {shop/web: {reason: NameNotResolved, mentions: "web.example.com: no DNS server"}}
+      conditions: {shop/web: True NameNotResolved}
+      notAnnounced: {}
   - given:
       - {lookedUp: {web.example.com: [192.0.2.20]}}
     plan:

@@ -13,3 +13,5 @@ steps:
     plan:
       statuses: {shop/far: {ingress: [192.0.2.11]}, shop/near: {ingress: [192.0.2.11]}}
       delayedWarnings: {shop/far: {reason: NotAnnounced, mentions: n4}, shop/near: {reason: NotAnnounced, mentions: shop/far}}
+      conditions: {shop/far: False NotAnnounced, shop/near: False NotAnnounced}
+      notAnnounced: {shop/far: notReady, shop/near: notReady}

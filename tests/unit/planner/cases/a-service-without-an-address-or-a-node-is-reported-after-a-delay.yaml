@@ -14,3 +14,5 @@ steps:
       warnings: {}
       statuses: {shop/far: {ingress: [192.0.2.11]}}
       delayedWarnings: {shop/new: {reason: NoAddress, mentions: kube-vip-cloud-provider}, shop/far: {reason: NotAnnounced, mentions: n4}}
+      conditions: {shop/far: False NotAnnounced, shop/new: False NoAddress}
+      notAnnounced: {shop/far: notReady, shop/new: noAddress}

@@ -16,3 +16,5 @@ steps:
       vips: {eth0: {default: []}}
       statuses: {shop/web: {ingress: [192.0.2.10], node: null}, shop/local: {ingress: [192.0.2.11], node: null}}
       delayedWarnings: {shop/web: {reason: NoEndpoints}, shop/local: {reason: NoEndpoints}}
+      conditions: {shop/local: False NoEndpoints, shop/web: False NoEndpoints}
+      notAnnounced: {shop/local: noEndpoints, shop/web: noEndpoints}

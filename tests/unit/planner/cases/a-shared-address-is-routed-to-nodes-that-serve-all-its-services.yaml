@@ -44,3 +44,5 @@ steps:
       delayedWarnings:
         shop/dns: {reason: NoCommonNode, mentions: shop/mail}
         shop/mail: {reason: NoCommonNode, mentions: shop/dns}
+      conditions: {shop/dns: True Announced, shop/mail: True Announced, shop/web: True Announced, tenant/chat: True Announced}
+      notAnnounced: {}

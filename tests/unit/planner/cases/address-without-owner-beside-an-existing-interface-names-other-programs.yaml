@@ -17,3 +17,5 @@ steps:
       - {owned: {eth0: {default: []}}}
     plan:
       delayedWarnings: {shop/web: {mentions: "another program on a node, such as MetalLB's speaker"}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: notReady}

@@ -26,3 +26,5 @@ steps:
         shop/api: {reason: AddressTaken, mentions: 192.0.2.40 is the control-plane address}
         shop/second: {reason: AddressTaken, mentions: shop/first}
         shop/loop: {reason: AddressInvalid, mentions: "loop.example.com: 0.0.0.0"}
+      conditions: {shop/api: False AddressTaken, shop/loop: False AddressInvalid, shop/second: False AddressTaken}
+      notAnnounced: {shop/api: addressTaken, shop/loop: addressInvalid, shop/second: addressTaken}

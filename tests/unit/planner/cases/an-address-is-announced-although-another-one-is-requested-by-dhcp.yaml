@@ -14,3 +14,5 @@ steps:
       vips: {eth0: {default: [192.0.2.10]}}
       statuses: {shop/web: {ingress: [192.0.2.10]}}
       warnings: {shop/web: {reason: AwaitsDHCP}}
+      conditions: {shop/web: True Announced}
+      notAnnounced: {}

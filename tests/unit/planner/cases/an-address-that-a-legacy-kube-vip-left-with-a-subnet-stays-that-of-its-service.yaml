@@ -17,3 +17,5 @@ steps:
     plan:
       services: {default: [shop/web]}
       warnings: {shop/new: {reason: AddressTaken}}
+      conditions: {}
+      notAnnounced: {shop/new: addressTaken}

@@ -13,3 +13,5 @@ steps:
     plan:
       vips: {eth0: {default: [192.0.2.10]}}
       warnings: {lab/app: {reason: NotAllowed, mentions: has refused 192.0.2.11}}
+      conditions: {lab/app: False NotAllowed}
+      notAnnounced: {lab/app: notAllowed}

@@ -20,6 +20,8 @@ steps:
       probes: [192.0.2.10]
       statuses: {}
       delayedWarnings: {shop/web: {mentions: another host answers}}
+      conditions: {shop/web: False NoAddress}
+      notAnnounced: {shop/web: noEndpoints}
   - given:
       - {probed: {192.0.2.10: false}}
     plan:

@@ -20,3 +20,5 @@ steps:
       warnings:
         shop/loop: {reason: AddressInvalid, mentions: 127.0.0.1}
         shop/web: {reason: AddressInvalid, mentions: 192.0.2.300, uid: 5ff1}
+      conditions: {shop/loop: False AddressInvalid, shop/web: False AddressInvalid}
+      notAnnounced: {shop/loop: addressInvalid, shop/web: addressInvalid}

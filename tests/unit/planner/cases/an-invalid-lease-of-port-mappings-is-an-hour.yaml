@@ -32,3 +32,5 @@ steps:
     plan:
       portMappings: {"192.0.2.10:80/TCP": 3600s}
       warnings: {shop/web: {reason: PortMappingIgnored, mentions: upnp-lease-duration}}
+      conditions: {shop/web: True PortMappingIgnored}
+      notAnnounced: {}

@@ -29,3 +29,5 @@ steps:
         192.0.2.11/32: {prepend: 2}
         2001:db8::10/128: {nextHop: 2001:db8::1, med: 10, communities: [65000:100, no-export]}
       warnings: {shop/mail: {reason: RouteIgnored, mentions: bgp.kube-vip.io/med}}
+      conditions: {shop/mail: True RouteIgnored, shop/web: True Announced}
+      notAnnounced: {}

@@ -36,3 +36,5 @@ steps:
     plan:
       dsr: {}
       warnings: {shop/web: {reason: DSRUnavailable, mentions: flush-conntrack}}
+      conditions: {}
+      notAnnounced: {}

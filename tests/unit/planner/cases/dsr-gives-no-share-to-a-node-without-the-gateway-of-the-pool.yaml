@@ -20,6 +20,8 @@ steps:
     plan:
       dsr: {shop/web: {vips: [192.0.2.17], ports: 1, endpoints: {n1: 1}}}
       warnings: {shop/web: {reason: DSRUnavailable}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: notReady}
   - given:
       - {kind: Node, metadata: {name: n2, labels: {rack: a}}, status: {conditions: [{type: Ready, status: "True"}]}}
     plan:

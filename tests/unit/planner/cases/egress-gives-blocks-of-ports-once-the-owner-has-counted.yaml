@@ -37,3 +37,5 @@ steps:
     plan:
       egress: {192.0.2.10: {ports: 20480-24575, next: {}}}
       warnings: {tenant/guest: {reason: EgressUnavailable, mentions: another namespace}}
+      conditions: {}
+      notAnnounced: {}

@@ -22,6 +22,8 @@ steps:
       configured: {eth0: [192.0.2.10]}
       statuses: {}
       warnings: {shop/web: {reason: CloudAssignmentFailed, mentions: status 403}}
+      conditions: {shop/web: False CloudAssignmentFailed}
+      notAnnounced: {kube-system/cloud-provider-cherry-kubernetes-external: ignored, shop/web: notReady}
   - given:
       - {cloud: {192.0.2.10: assigned}}
     plan:

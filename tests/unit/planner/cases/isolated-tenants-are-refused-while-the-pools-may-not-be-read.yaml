@@ -12,3 +12,5 @@ steps:
     plan:
       vips: {eth0: {default: []}}
       warnings: {shop/web: {reason: NotAllowed, mentions: ConfigMap}}
+      conditions: {shop/web: False NotAllowed}
+      notAnnounced: {shop/web: notAllowed}

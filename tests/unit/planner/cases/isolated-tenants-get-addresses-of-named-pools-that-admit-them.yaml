@@ -27,3 +27,5 @@ steps:
     plan:
       vips: {eth0: {default: [192.0.2.10, 192.0.2.11, 198.51.100.0]}}
       warnings: {shop/db: {reason: NotAllowed, mentions: tier=public}, lab/app: {reason: NotAllowed, mentions: not for namespace lab}}
+      conditions: {lab/app: False NotAllowed, shop/db: False NotAllowed}
+      notAnnounced: {lab/app: notAllowed, shop/db: notAllowed}

@@ -19,3 +19,5 @@ steps:
       vips: {eth0: {default: [192.0.2.10]}}
       dhcp: {}
       warnings: {lab/app: {reason: NotAllowed, mentions: 192.0.2.11}, lab/leased: {reason: NotAllowed, mentions: allow-features-lab}}
+      conditions: {lab/app: False NotAllowed, lab/leased: False NotAllowed}
+      notAnnounced: {lab/app: notAllowed, lab/leased: notAllowed}

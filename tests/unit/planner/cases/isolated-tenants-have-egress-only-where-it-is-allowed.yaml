@@ -24,3 +24,5 @@ steps:
     plan:
       egress: {192.0.2.10: {ports: all, next: {}}}
       warnings: {lab/mail: {reason: NotAllowed, mentions: allow-features-lab}}
+      conditions: {lab/mail: False NotAllowed}
+      notAnnounced: {lab/mail: notAllowed}

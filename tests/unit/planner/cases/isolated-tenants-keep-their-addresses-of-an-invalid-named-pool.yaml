@@ -23,3 +23,5 @@ steps:
     plan:
       vips: {eth0: {default: [192.0.2.10, 192.0.2.18]}}
       warnings: {lab/app: {reason: NotAllowed, mentions: did you mean namespaces}}
+      conditions: {lab/app: False NotAllowed}
+      notAnnounced: {lab/app: notAllowed}

@@ -21,3 +21,5 @@ steps:
       - {heard: [n3]}
     plan:
       delayedWarnings: {shop/web: {mentions: no node of the pool dmz is known to have the interface eth1}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: interface}

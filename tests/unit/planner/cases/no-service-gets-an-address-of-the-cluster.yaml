@@ -28,3 +28,5 @@ steps:
         shop/api: {reason: AddressTaken, mentions: an API server}
         shop/cluster: {reason: AddressTaken, mentions: cluster IP}
         shop/broadcast: {reason: AddressTaken, mentions: broadcast}
+      conditions: {shop/api: False AddressTaken, shop/broadcast: False AddressTaken, shop/cluster: False AddressTaken, shop/node: False AddressTaken}
+      notAnnounced: {shop/api: addressTaken, shop/broadcast: addressTaken, shop/cluster: addressTaken, shop/node: addressTaken}

@@ -23,6 +23,8 @@ steps:
       - {owned: {eth1.200: {"default@pool:dmz": [203.0.113.100]}}}
     plan:
       warnings: {shop/web: {reason: ConnectionsNotKept, mentions: no IPv4 address on eth1.200}}
+      conditions: {}
+      notAnnounced: {}
   - given:
       - {address: {link: eth1.200, address: 203.0.113.11/24, ours: false}}
     plan:
@@ -38,6 +40,8 @@ steps:
       - {unusedGateways: [203.0.113.1]}
     plan:
       warnings: {shop/web: {reason: EgressNeedsRoute, mentions: via 203.0.113.1}}
+      conditions: {}
+      notAnnounced: {}
   - given:
       - {pools: null}
     plan:

@@ -17,6 +17,8 @@ steps:
     plan:
       services: {default: [shop/b]}
       warnings: {shop/a: {reason: AddressTaken, mentions: shop/b}}
+      conditions: {shop/a: False AddressTaken, shop/b: True Announced}
+      notAnnounced: {shop/a: addressTaken}
   - given:
       - kind: Service
         metadata: {namespace: shop, name: b, annotations: {kube-vip.io/loadbalancerIPs: 192.0.2.10}}
@@ -25,3 +27,5 @@ steps:
     plan:
       services: {default: [shop/a]}
       warnings: {shop/b: {reason: AddressTaken, mentions: shop/a}}
+      conditions: {shop/a: True Announced, shop/b: False AddressTaken}
+      notAnnounced: {shop/b: addressTaken}

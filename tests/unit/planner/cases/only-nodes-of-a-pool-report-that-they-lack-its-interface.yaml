@@ -27,6 +27,8 @@ steps:
       vips: {eth0: {default: []}}
       problems: []
       delayedWarnings: {shop/web: {mentions: an interface in the subnet of the address}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: notReady}
   - given:
       - {link: {name: eth2}}
       - {address: {link: eth2, address: 203.0.113.5/24}}

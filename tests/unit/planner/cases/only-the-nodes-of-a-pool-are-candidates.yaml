@@ -19,6 +19,8 @@ steps:
     plan:
       candidates: {"default@pool:a": {}}
       delayedWarnings: {shop/web: {reason: NotAnnounced, mentions: no node has the labels for the pool a (rack=a)}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: noCandidate}
   - given:
       - {pools: {pool-a: "{addresses: 192.0.2.8/29, nodes: [rack=b, rack=c]}"}}
     plan:

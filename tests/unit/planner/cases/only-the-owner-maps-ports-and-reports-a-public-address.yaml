@@ -46,3 +46,5 @@ steps:
       - {router: {"192.0.2.10:80/TCP": taken}}
     plan:
       warnings: {shop/web: {reason: PortMappingFailed, mentions: upnp-allow-other-port}}
+      conditions: {shop/web: True Announced}
+      notAnnounced: {}

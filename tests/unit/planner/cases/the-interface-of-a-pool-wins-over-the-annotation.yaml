@@ -24,6 +24,16 @@ steps:
       services: {default: [], "default@pool:dmz": [shop/web, team/mail]}
       poolGateways: {eno2: [203.0.113.1]}
       warnings: {shop/web: {reason: InterfaceIgnored, mentions: pool dmz}}
+      conditions: {shop/web: False NotAnnounced, team/mail: False NotAnnounced}
+      notAnnounced: {shop/web: notReady, team/mail: notReady}
+  - given:
+      - {owned: {eth0: {default: []}, eno2: {"default@pool:dmz": [203.0.113.100]}}}
+      - {announced: {eno2: [203.0.113.100]}}
+      - {address: {link: eno2, address: 203.0.113.11/24}}
+    plan:
+      warnings: {shop/web: {reason: InterfaceIgnored}}
+      conditions: {shop/web: True InterfaceIgnored, team/mail: True Announced}
+      notAnnounced: {}
   - given:
       - {link: {name: eth1}}
     plan:

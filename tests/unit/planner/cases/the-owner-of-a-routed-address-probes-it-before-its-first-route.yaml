@@ -22,6 +22,8 @@ steps:
       configured: {}
       statuses: {shop/web: {ingress: null, node: n1}}
       warnings: {shop/web: {reason: AddressConflict}}
+      conditions: {shop/web: False AddressConflict}
+      notAnnounced: {shop/web: notReady}
   - given:
       - {probed: {198.51.100.10: false}}
     plan:

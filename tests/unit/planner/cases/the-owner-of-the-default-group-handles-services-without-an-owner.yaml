@@ -26,3 +26,5 @@ steps:
     plan:
       statuses: {shop/old: {ingress: [192.0.2.20]}}
       warnings: {shop/dhcp: {reason: DHCPRefused}}
+      conditions: {shop/dhcp: False DHCPRefused, shop/old: False NoEndpoints}
+      notAnnounced: {shop/dhcp: dhcp, shop/old: noEndpoints}

@@ -14,6 +14,8 @@ steps:
     plan:
       probes: [198.51.100.10]
       delayedWarnings: {shop/web: {reason: NoAddress, mentions: another host answers for 198.51.100.10}}
+      conditions: {shop/web: False NoAddress}
+      notAnnounced: {shop/web: noEndpoints}
   - given:
       - {probed: {198.51.100.10: false}}
     plan:

@@ -26,6 +26,8 @@ steps:
       - {probed: {198.51.100.10: true}}
     plan:
       warnings: {shop/web: {reason: AddressConflict}}
+      conditions: {shop/web: False AddressConflict}
+      notAnnounced: {shop/web: notReady}
   - given:
       - {probed: {198.51.100.10: false}}
     plan:

@@ -11,3 +11,5 @@ steps:
     plan:
       statuses: {shop/web: {ingress: [2001:db8::10, 192.0.2.10]}}
       delayedWarnings: {shop/web: {reason: NotAnnounced, mentions: no IPv6}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: notReady}

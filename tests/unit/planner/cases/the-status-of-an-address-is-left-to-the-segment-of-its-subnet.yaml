@@ -27,6 +27,8 @@ steps:
       statuses: {}
       warnings: {shop/broadcast: {reason: AddressTaken, mentions: broadcast}}
       delayedWarnings: {shop/idle: {reason: NoEndpoints}}
+      conditions: {shop/broadcast: False AddressTaken, shop/idle: False NoEndpoints}
+      notAnnounced: {shop/broadcast: addressTaken, shop/idle: noEndpoints}
   - given:
       - {heardOn: {n2: [eth0, eth1], n3: [eth1], n4: [eth1]}}
     plan:

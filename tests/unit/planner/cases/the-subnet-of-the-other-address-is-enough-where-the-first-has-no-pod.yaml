@@ -16,6 +16,8 @@ steps:
       candidates: {192.0.2.10: {n1: healthy}}
       vips: {eth0: {default: [], 192.0.2.10: [192.0.2.10, "2001:db8:a::10"]}}
       warnings: {shop/web: {reason: OwnerLacksSubnet, mentions: "2001:db8:a::10 is announced by node n1, which has no address in 2001:db8:a::/64"}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: notReady}
   - given:
       - kind: Service
         metadata: {namespace: shop, name: web, annotations: {kube-vip.io/loadbalancerIPs: "2001:db8:a::10,192.0.2.10"}}
@@ -24,6 +26,8 @@ steps:
       candidates: {192.0.2.10: {n1: healthy}}
       vips: {eth0: {default: [], 192.0.2.10: [192.0.2.10, "2001:db8:a::10"]}}
       warnings: {shop/web: {reason: OwnerLacksSubnet, mentions: "2001:db8:a::10 is announced by node n1, which has no address in 2001:db8:a::/64"}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: notReady}
   - given:
       - {endpoints: {shop/web: [n1, n2]}}
       - {owned: {eth0: {default: []}}}

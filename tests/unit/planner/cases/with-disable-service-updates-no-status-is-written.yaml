@@ -18,3 +18,5 @@ steps:
     plan:
       statuses: {}
       warnings: {shop/dhcp: {reason: AwaitsDHCP}}
+      conditions: {}
+      notAnnounced: {shop/dhcp: dhcp}

@@ -22,6 +22,8 @@ steps:
     plan:
       portMappings: {"192.0.2.10:80/TCP": remove}
       warnings: {shop/web: {reason: PortMappingIgnored, mentions: enable_upnp}}
+      conditions: {shop/web: True PortMappingIgnored}
+      notAnnounced: {}
       statuses: {shop/web: {ingress: [192.0.2.10]}}
   - given:
       - {router: {"192.0.2.10:80/TCP": removed}}

@@ -12,3 +12,5 @@ steps:
       - {endpoints: {shop/web: [n1]}}
     plan:
       delayedWarnings: {shop/web: {reason: NotAnnounced, mentions: turn hellos on}}
+      conditions: {shop/web: False NotAnnounced}
+      notAnnounced: {shop/web: noCandidate}
