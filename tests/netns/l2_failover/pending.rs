@@ -11,6 +11,7 @@ use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::objects::NAMESPACE;
 use tests::process::output;
 use tests::segment::carrying;
+use tests::wait;
 
 #[tokio::test]
 async fn status_is_set_without_pods_and_event_names_the_lack() -> Result<()> {
@@ -52,6 +53,16 @@ async fn status_is_set_without_pods_and_event_names_the_lack() -> Result<()> {
         let message = service.event(reason, LATER).await?.message.unwrap_or_default();
         ensure!(message.contains(part), "{}: {message}", service.name);
         ensure!(since.elapsed() >= Duration::from_secs(10), "{reason} came early");
+    }
+    // Only one of the two nodes has found that, and the other goes by the condition.
+    for node in &nodes[..2] {
+        wait::answer("the Service in the second table of status", LATER, || async {
+            let status = output(segment.subcommand(node, "status", &[])?).await?;
+            let is_row = |line: &str| line.contains("/elsewhere ") && line.contains("no hellos");
+            ensure!(status.lines().any(is_row), "{status}");
+            Ok(())
+        })
+        .await?;
     }
     segment.set_endpoints("early", &nodes).await?;
     owner(&segment, ipv4(100), "").await?;
