@@ -253,7 +253,7 @@ pub fn plan(state: &PlannerState, config: &Config) -> Plan {
     next_plan(&mut ServicePlan::default(), state, config)
 }
 
-/// Like [`plan`], and looks only at Services that have changed since `service_plan`.
+/// Like [`plan()`], and looks only at Services that have changed since `service_plan`.
 fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config) -> Plan {
     let PlannerState { common: state, features, .. } = all;
     let mut plan = Plan { incomplete: !state.is_synced(), ..Plan::default() };

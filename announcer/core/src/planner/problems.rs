@@ -1,5 +1,5 @@
-//! Stage 4: what is wrong with a Service. [`ProblemFinder::judge`] is the only function that says so. Events, the condition and
-//! `/status` follow from its list ([`judgement`]), so a new problem is written once, in this stage.
+//! Stage 4: what is wrong with a Service. `ProblemFinder::judge` is the only function that says so. Events, the condition and
+//! `/status` follow from its list (`judgement.rs`), so a new problem is written once, in this stage.
 //!
 //! The owner of the default group reports what all nodes know, and the owner of a Service what only it knows.
 

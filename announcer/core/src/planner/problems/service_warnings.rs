@@ -1,4 +1,4 @@
-//! Checks and texts of single warnings. [`super::problems`] decides their order, and who reports them.
+//! Checks and texts of single warnings. `problems.rs` decides their order, and who reports them.
 
 use crate::model::eligible_service::EligibleService;
 use crate::model::problems::{ENDPOINTS_FORBIDDEN, ServiceWarning};
