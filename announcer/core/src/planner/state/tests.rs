@@ -167,7 +167,7 @@ proptest! {
     }
 }
 
-fn slice(name: &str, service: &str, nodes: &[&str]) -> Event {
+pub(crate) fn slice(name: &str, service: &str, nodes: &[&str]) -> Event {
     let nodes: Box<[String]> = nodes.iter().map(|node| (*node).to_owned()).collect();
     Event::Cluster(ClusterEvent::EndpointSliceUpdated(EndpointSlice {
         key: ObjectKey::new("shop", name),

@@ -3,13 +3,12 @@
 
 use super::bgp::config_for_all_nodes;
 use super::one_service::eth0;
+use super::ready::session;
 use super::*;
-use crate::bgp::route_delivery::{Delivery, SessionResult};
 use crate::cloud::Assignment;
 use crate::cloud::planning::CloudState;
 use crate::dhcp::plan::{LeaseProblem, LeaseStatus};
 use crate::dhcp::record::DhcpLeaseRecord;
-use crate::model::bgp_peer::PeerName;
 use crate::model::config::{ControlPlaneSharing, OwnershipMode};
 use crate::model::interface::{AddressOwner, HostAddress};
 use crate::model::reserved_addresses::{ControlPlaneRecord, ReservedAddressEvent};
@@ -17,10 +16,9 @@ use crate::model::state::ownership::OwnershipEvent;
 use crate::model::subnets::{KnownSubnets, NodeSubnets, Probers};
 use crate::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
 use crate::planner::features::FeatureEvent;
-use crate::planner::state::tests::generators;
+use crate::planner::state::tests::{generators, slice};
 use proptest::collection::vec;
 use proptest::sample::{select, subsequence};
-use types::address::Family;
 use types::kubernetes::{Node, NodeHealth};
 use types::ready::{Problem, Ready, occupied_message};
 
@@ -275,19 +273,7 @@ fn edit(name: &'static str) -> impl Strategy<Value = Step> {
 
 fn pods(name: &'static str) -> impl Strategy<Value = Event> {
     let nodes = prop_oneof![1 => Just(Vec::new()), 6 => subsequence(vec!["n1", "n2", "n3"], 1..3)];
-    nodes.prop_map(move |nodes| {
-        let nodes: Box<[String]> = nodes.into_iter().map(str::to_owned).collect();
-        Event::Cluster(ClusterEvent::EndpointSliceUpdated(EndpointSlice {
-            key: key(name),
-            service: key(name),
-            endpoint_count: u32::try_from(nodes.len()).unwrap(),
-            serving_nodes: nodes.clone(),
-            ready_nodes: nodes,
-            published_only_nodes: Box::default(),
-            ready_counts: Box::default(),
-            addresses: Default::default(),
-        }))
-    })
+    nodes.prop_map(move |nodes| slice(name, name, &nodes))
 }
 
 fn condition() -> impl Strategy<Value = Ready> {
@@ -350,18 +336,6 @@ fn subnets() -> impl Strategy<Value = ClusterEvent> {
 
 fn host_event() -> impl Strategy<Value = Event> {
     let vip = || select(VIPS.to_vec()).prop_map(|text| text.parse::<Vip>().unwrap());
-    let session = any::<bool>().prop_map(|is_up| {
-        let delivery = Delivery {
-            peer: PeerName::Interface("eth1".to_owned()),
-            families: [Family::V4].into(),
-            has_ipv6_next_hop: true,
-            unsent: [].into(),
-            graceful_restart: true,
-        };
-        let result =
-            SessionResult { key_name: None, delivery: is_up.then_some(delivery), failure: None };
-        FeatureEvent::BgpSessions(vec![result])
-    });
     let cloud = any::<bool>().prop_map(|is_assigned| {
         let problem = (!is_assigned).then(|| "refused".to_owned());
         let assignments = VIPS.map(|vip| {
@@ -372,7 +346,7 @@ fn host_event() -> impl Strategy<Value = Event> {
     prop_oneof![
         vip().prop_map(OwnershipEvent::AddressConflictConfirmed).prop_map(Event::Ownership),
         vip().prop_map(OwnershipEvent::AddressDisputed).prop_map(Event::Ownership),
-        session.prop_map(Event::Feature),
+        select(vec![None, Some("refused")]).prop_map(session),
         cloud.prop_map(Event::Feature),
         any::<bool>().prop_map(|is_deprecated| address("2001:db8::11", 64, is_deprecated)),
     ]

@@ -23,7 +23,7 @@ fn no_endpoints() -> Event {
     Event::Cluster(ClusterEvent::EndpointSliceDeleted(ObjectKey::new("shop", "web-1")))
 }
 
-fn session(failure: Option<&str>) -> Event {
+pub(super) fn session(failure: Option<&str>) -> Event {
     let failure = failure.map(str::to_owned);
     let delivery = Delivery {
         peer: PeerName::Interface("eth1".to_owned()),
