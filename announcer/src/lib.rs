@@ -62,4 +62,5 @@ pub mod memory_lock;
 pub mod net;
 pub mod receive_time;
 mod subprocess;
+mod table_keeper;
 pub mod timer;

@@ -32,6 +32,8 @@ pub(crate) struct NftablesTable {
     /// The kernel's handle of the table as it was installed; it distinguishes it from another table of the same name.
     handle: u64,
     rule_counts: RuleCounts,
+    /// As [`Self::read_counter_increases`] has read them last.
+    counters: BTreeMap<String, u64>,
 }
 
 /// Result of a check.
@@ -61,7 +63,14 @@ impl NftablesTable {
     }
 
     const fn new(socket: Arc<NetfilterSocket>, family: TableFamily, name: TableName) -> Self {
-        Self { socket, family, name, handle: 0, rule_counts: RuleCounts::new() }
+        Self {
+            socket,
+            family,
+            name,
+            handle: 0,
+            rule_counts: RuleCounts::new(),
+            counters: BTreeMap::new(),
+        }
     }
 
     pub(crate) const fn name(&self) -> &TableName {
@@ -137,6 +146,18 @@ impl NftablesTable {
             _ => None,
         });
         Ok(counters.collect())
+    }
+
+    /// Returns by how much each counter has grown since the last call.
+    pub(crate) fn read_counter_increases(
+        &mut self,
+    ) -> Result<BTreeMap<String, u64>, NetfilterError> {
+        let latest = self.read_counters()?;
+        let before = std::mem::replace(&mut self.counters, latest);
+        let increases = self.counters.iter().map(|(name, packets)| {
+            (name.clone(), packets.saturating_sub(before.get(name).copied().unwrap_or(0)))
+        });
+        Ok(increases.collect())
     }
 
     /// Returns whether `set` has any element.

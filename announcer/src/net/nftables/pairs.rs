@@ -34,7 +34,8 @@ impl TablePairs {
     /// Takes over the tables of the previous process as outdated ones. An error in one family does not keep it from the others.
     pub(crate) fn inherit(&mut self) -> io::Result<()> {
         let mut result = Ok(());
-        for tables in [&mut self.a, &mut self.b] {
+        let b = Some(&mut self.b).filter(|b| b.kind != self.a.kind);
+        for tables in std::iter::once(&mut self.a).chain(b) {
             for family in tables.kind.families() {
                 match tables.find(*family) {
                     Ok(found) => self.outdated.extend(found),
@@ -54,6 +55,14 @@ impl TablePairs {
     /// Returns the table that was installed last, unless it has been retired.
     pub(crate) fn current(&self, interface: &str, family: TableFamily) -> Option<&NftablesTable> {
         self.current.iter().find(|table| is_of_pair(table, interface, family))
+    }
+
+    /// Returns those of all families.
+    pub(crate) fn current_mut(
+        &mut self,
+        interface: &str,
+    ) -> impl Iterator<Item = &mut NftablesTable> {
+        self.current.iter_mut().filter(move |table| table.name.interface() == interface)
     }
 
     /// Returns the tables that wait for their removal. Before the first installation, these are the inherited ones.

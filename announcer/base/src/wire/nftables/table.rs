@@ -30,6 +30,18 @@ impl From<Family> for TableFamily {
     }
 }
 
+impl TableFamily {
+    /// Returns the address family of a table that is for only one.
+    #[must_use]
+    pub const fn address_family(self) -> Option<Family> {
+        match self {
+            Self::Ip => Some(Family::V4),
+            Self::Ip6 => Some(Family::V6),
+            Self::Inet | Self::Arp | Self::Netdev | Self::Bridge => None,
+        }
+    }
+}
+
 /// Purpose of a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TableKind {
