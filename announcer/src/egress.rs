@@ -188,7 +188,7 @@ impl Driver {
         };
         // The tables come first, or the next packet of a deleted entry would get the old source again.
         facts.install_error = tables.sync(rules);
-        connections.reconcile(rules, facts, || tables.check(rules));
+        connections.reconcile(rules, facts, || tables.check_if_due());
         let counted = translator.update(self.clock.now(), facts);
         self.publish(&counted, facts);
         // The count, or the time that it took, may have changed the rules.
