@@ -15,18 +15,15 @@ use crate::daemon::Daemon;
 use crate::pool_networks::gateways::Gateways;
 use crate::pool_networks::socket::RouteSocket;
 use crate::pool_networks::vlans::Vlans;
+use crate::table_keeper::CHECK_INTERVAL;
 use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
 use announcer_core::pool_networks::plan::{NetworkPlan, NetworkProblems};
 use anyhow::Context as _;
 use shared::tasks::{send_if_changed, spawn_thread};
 use std::io;
-use std::time::Duration;
 use tokio::sync::watch;
 use types::log_once::LogOnce;
-
-/// Interval at which the kernel is compared with the plan. It sends no notification when it deletes the routes of an interface.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The latest plan; `None` until the cluster is known.
 type PlanReceiver = watch::Receiver<Option<NetworkPlan>>;
@@ -66,6 +63,7 @@ async fn run(
 ) {
     let mut logged = LogOnce::new();
     loop {
+        networks.gateways.check_tables();
         let plan = plan_rx.borrow_and_update().clone();
         let mut errors: Vec<String> = Vec::new();
         if let Some(plan) = plan {
@@ -77,13 +75,11 @@ async fn run(
                 Err(error) => errors.push(error.to_string()),
             }
         }
-        if let Err(error) = networks.gateways.renew() {
-            errors.push(format!("cannot renew the nftables table: {error}"));
-        }
         let needs_checks = !networks.is_empty() || !errors.is_empty();
         for error in logged.update(errors) {
             tracing::warn!(%error, "failed to update VLANs and gateways, retrying");
         }
+        // Routes are checked, too: the kernel sends no notification when it deletes those of an interface.
         tokio::select! {
             changed = plan_rx.changed() => if changed.is_err() { return },
             () = tokio::time::sleep(CHECK_INTERVAL), if needs_checks => {}

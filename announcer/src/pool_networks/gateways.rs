@@ -4,7 +4,7 @@ use crate::net::rtnetlink::Link;
 use crate::pool_networks::requests::Request;
 use crate::pool_networks::responses::{decode_foreign_gateway, decode_route, decode_rule};
 use crate::pool_networks::socket::RouteSocket;
-use crate::pool_networks::tables::GatewayTables;
+use crate::pool_networks::tables::{GatewayRules, GatewayTables};
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::pool_networks::plan::{GatewayNetwork, NetworkPlan, NetworkProblems};
 use announcer_core::pool_networks::routing::{
@@ -101,8 +101,8 @@ impl Gateways {
         Ok(problems)
     }
 
-    pub(super) fn renew(&mut self) -> io::Result<()> {
-        self.tables.renew()
+    pub(super) fn check_tables(&mut self) {
+        self.tables.check();
     }
 
     fn number_of(&self, network: &GatewayNetwork) -> Option<u32> {
@@ -147,10 +147,12 @@ impl Gateways {
         self.used.insert(number);
         // IPv4 comes first, and works also if the kernel then refuses IPv6. So the tables are installed in any case.
         let routed = self.install_routing(socket, kernel, number, network, plan);
-        let prefixes = plan.gateways.get(network).map(Vec::as_slice).unwrap_or_default();
-        if let Err(error) =
-            self.tables.install(number, network, prefixes, self.numbering.mark(number))
-        {
+        let rules = GatewayRules {
+            network: network.clone(),
+            prefixes: plan.gateways.get(network).cloned().unwrap_or_default(),
+            mark: self.numbering.mark(number),
+        };
+        if let Err(error) = self.tables.set(number, &rules) {
             return Err(format!(
                 "cannot install the nftables table ({error}); load the kernel modules nf_tables and nft_ct"
             ));
