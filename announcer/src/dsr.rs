@@ -142,7 +142,7 @@ async fn run_when_needed(
     let (sender, port) = (settings.sender.clone(), settings.port);
     let tables =
         tokio::task::spawn_blocking(move || SteeringTables::find(sender, port, metrics)).await?;
-    let inherited = tables.interfaces();
+    let inherited = tables.inherited_interfaces();
     let first = channels.services_rx.wait_for(Option::is_some).await?.clone().unwrap_or_default();
     if inherited.is_empty() {
         channels

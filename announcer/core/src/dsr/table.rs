@@ -138,16 +138,37 @@ pub struct TableContents {
 }
 
 impl TableContents {
+    /// Returns the part of `rules` that belongs in a [`SteeringTable`] with this `family` and `is_bridge`.
+    #[must_use]
+    pub fn new(rules: &SteeringRules, family: Option<Family>, is_bridge: bool) -> Self {
+        let (mut contents, mut names) = (Self::default(), BTreeMap::new());
+        for (port @ (vip, ServicePort { protocol, .. }), distribution) in &rules.ports {
+            let is_here = match family {
+                None => *protocol == Protocol::Udp || !is_bridge,
+                Some(family) => family == vip.family() && (*protocol == Protocol::Udp || is_bridge),
+            };
+            if is_here {
+                let name =
+                    names.entry(Arc::as_ptr(distribution)).or_insert_with(|| distribution.name());
+                contents
+                    .distributions
+                    .entry(name.clone())
+                    .or_insert_with(|| Arc::clone(distribution));
+                contents.ports.insert(*port, name.clone());
+            }
+        }
+        for (vip, routes) in
+            rules.answers.iter().filter(|(vip, _)| family.is_none_or(|own| own == vip.family()))
+        {
+            contents.answers.insert(answer_chains::name(*vip, routes), (*vip, Arc::clone(routes)));
+        }
+        contents
+    }
+
     /// Returns whether nothing is steered.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.ports.is_empty() && self.answers.is_empty()
-    }
-
-    /// Returns the names of the counters that the table has.
-    #[must_use]
-    pub fn counter_names(&self) -> BTreeSet<String> {
-        self.next_hops().into_iter().map(next_hop_name).chain([HERE_COUNTER.to_owned()]).collect()
     }
 
     fn next_hops(&self) -> BTreeSet<IpAddr> {
@@ -185,35 +206,6 @@ fn buckets_name(chain: &str, share: usize) -> String {
 }
 
 impl SteeringTable {
-    /// Returns the part of `rules` that belongs in it.
-    #[must_use]
-    pub fn contents(&self, rules: &SteeringRules) -> TableContents {
-        let (mut contents, mut names) = (TableContents::default(), BTreeMap::new());
-        for (port @ (vip, ServicePort { protocol, .. }), distribution) in &rules.ports {
-            let is_here = match self.family {
-                None => *protocol == Protocol::Udp || !self.is_bridge,
-                Some(family) => {
-                    family == vip.family() && (*protocol == Protocol::Udp || self.is_bridge)
-                }
-            };
-            if is_here {
-                let name =
-                    names.entry(Arc::as_ptr(distribution)).or_insert_with(|| distribution.name());
-                contents
-                    .distributions
-                    .entry(name.clone())
-                    .or_insert_with(|| Arc::clone(distribution));
-                contents.ports.insert(*port, name.clone());
-            }
-        }
-        for (vip, routes) in
-            rules.answers.iter().filter(|(vip, _)| self.families().any(|own| own == vip.family()))
-        {
-            contents.answers.insert(answer_chains::name(*vip, routes), (*vip, Arc::clone(routes)));
-        }
-        contents
-    }
-
     /// Returns the batches that create it, without contents. The first has the rules of the base chain alone: for other chains the kernel
     /// counts rules and references together.
     #[must_use]
