@@ -13,39 +13,36 @@ pub(crate) mod ipvs;
 use crate::context::RingChannels;
 use crate::net::netfilter::NetfilterError;
 use crate::net::nftables::NftablesTable;
-use crate::net::nftables::pairs::TablePairs;
+use crate::table_keeper::{CHECK_INTERVAL, TableKeeper, TableRules};
 use announcer_core::forwarding::rules::ForwardingRules;
 use announcer_core::forwarding::table::{self, FORMER_SET, NEXT_HOPS_SET, RECEIVED_COUNTER};
 use announcer_core::forwarding::{MAX_SILENCE, TableState};
 use announcer_core::model::forwarding_advert::next_hop_name;
 use announcer_core::model::interface::InterfaceName;
-use announcer_core::wire::nftables::TableKind;
+use announcer_core::wire::nftables::{Batch, TableFamily, TableKind, TableName};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use shared::clock::{Clock, sleep_until};
 use shared::tasks::{AbortOnDrop, send_if_changed};
 use std::collections::BTreeMap;
-use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use types::address::{Family, Vip};
+use types::address::Vip;
 use types::state_machine::Time;
 
-/// Interval at which tables are installed anew.
+/// Longest time between two renewals. The keeper renews a table after a third of its lifetime, which is no later.
 const RENEW_INTERVAL: Duration = Duration::from_secs(30);
 /// Lifetime of a table: it has to work for as long as other nodes rely on it after the end of this process.
 const TABLE_LIFETIME: Duration = MAX_SILENCE.saturating_add(RENEW_INTERVAL);
 /// Interval at which counters are read: short enough to notice within half a second that the network drops the packets.
 const COUNTER_INTERVAL: Duration = Duration::from_millis(80);
 /// The same at rest. With BGP the tables are always there, and seldom forward anything.
-const IDLE_COUNTER_INTERVAL: Duration = Duration::from_secs(1);
+const IDLE_COUNTER_INTERVAL: Duration = CHECK_INTERVAL;
 /// Time without a change of rules or counters after which the tables are at rest.
 const ACTIVE_TIME: Duration = Duration::from_secs(5);
-
-const FAMILIES: [Family; 2] = [Family::V4, Family::V6];
 
 /// Rules of all interfaces for which they are known.
 pub type RulesByInterface = BTreeMap<InterfaceName, Arc<ForwardingRules>>;
@@ -87,28 +84,39 @@ impl ForwardingMetrics {
     }
 }
 
-/// The tables of one interface.
-#[derive(Debug, Default)]
-struct InterfaceTables {
-    /// `None` for tables of the process before this one.
-    rules: Option<Arc<ForwardingRules>>,
-    /// Counters of each installed table, as they were read last.
-    counters: BTreeMap<Family, BTreeMap<String, u64>>,
-    /// Time at which the tables are installed anew, or removed if nobody wants them.
-    renew_at: Time,
-    /// Last change of the rules or of a counter.
-    changed_at: Time,
-    state: TableState,
+impl TableRules for Arc<ForwardingRules> {
+    const FEATURE: &str = "forwarding";
+    const WITHOUT_TABLE: &str = "connections end when their VIP moves";
+    const KINDS: [TableKind; 2] = [TableKind::ForwardingA, TableKind::ForwardingB];
+
+    fn needs_table(&self, family: TableFamily) -> bool {
+        family.address_family().is_some_and(|family| self.has_family(family))
+    }
+
+    fn lifetime(&self) -> Option<Duration> {
+        Some(TABLE_LIFETIME)
+    }
+
+    fn install_batches(&self, name: &TableName, family: TableFamily) -> Vec<Batch> {
+        let batches =
+            |family| table::install_batches(name, family, self, TABLE_LIFETIME, is_tcp_loose());
+        family.address_family().map(batches).unwrap_or_default()
+    }
 }
 
 /// Owner of all forwarding tables of this instance.
 #[derive(Debug)]
 pub struct ForwardingTables {
-    pairs: TablePairs,
+    keeper: TableKeeper<Arc<ForwardingRules>>,
     clock: Clock,
     metrics: ForwardingMetrics,
-    interfaces: BTreeMap<InterfaceName, InterfaceTables>,
+    /// The interfaces that have rules.
+    states: BTreeMap<InterfaceName, TableState>,
+    /// Time at which the inherited tables that nobody wants are removed.
+    inherited_until: Time,
     counted_at: Time,
+    /// Last change of the rules or of a counter.
+    changed_at: Time,
     rules_rx: watch::Receiver<RulesByInterface>,
     tables_tx: watch::Sender<BTreeMap<InterfaceName, TableState>>,
     keeps_connections_tx: watch::Sender<bool>,
@@ -125,28 +133,19 @@ impl ForwardingTables {
         metrics: ForwardingMetrics,
         rings: RingChannels,
     ) -> Option<(Self, ForwarderChannels)> {
-        let mut pairs =
-            TablePairs::new("forwarding", TableKind::ForwardingA, TableKind::ForwardingB, instance);
-        if let Err(error) = pairs.inherit() {
+        let mut keeper = TableKeeper::new(instance);
+        if let Err(error) = keeper.inherit() {
             if is_enabled {
                 tracing::warn!(%error, "cannot use nftables, connections end when their VIP moves");
             }
             return None;
         }
-        let mut interfaces = BTreeMap::new();
-        for table in pairs.outdated() {
-            let name = InterfaceName(table.name().interface().to_owned());
-            let renew_at = clock.now() + TABLE_LIFETIME;
-            interfaces.insert(name, InterfaceTables { renew_at, ..InterfaceTables::default() });
-        }
         if !is_enabled {
-            for name in interfaces.keys() {
-                pairs.remove_all(&name.0);
-            }
+            keeper.retain(|_| false);
             return None;
         }
         let mut inherited = BTreeMap::new();
-        for table in pairs.outdated() {
+        for table in keeper.inherited() {
             let name = InterfaceName(table.name().interface().to_owned());
             if let Err(error) = read_rules(table, inherited.entry(name).or_default()) {
                 tracing::warn!(table = %table.name(), %error, "cannot read the nftables table of the previous process, its connections may end");
@@ -162,11 +161,13 @@ impl ForwardingTables {
             metrics.connections.clone(),
         );
         let tables = Self {
-            pairs,
+            keeper,
             clock,
             metrics,
-            interfaces,
+            states: BTreeMap::new(),
+            inherited_until: clock.now() + TABLE_LIFETIME,
             counted_at: Time::START,
+            changed_at: Time::START,
             rules_rx,
             tables_tx,
             keeps_connections_tx: rings.keeps_connections.clone(),
@@ -184,10 +185,11 @@ impl ForwardingTables {
     pub(crate) async fn run(&mut self) {
         loop {
             let count_at = self.clock.instant(self.count_at());
-            let has_tables = self.interfaces.keys().any(|name| self.pairs.has_tables(&name.0));
+            let needs_checks =
+                self.keeper.next_check().is_some() || self.keeper.inherited().next().is_some();
             tokio::select! {
                 Ok(()) = self.rules_rx.changed() => {}
-                () = sleep_until(has_tables.then_some(count_at)) => self.read_counters(),
+                () = sleep_until(needs_checks.then_some(count_at)) => self.check(),
             }
             self.sync();
         }
@@ -199,133 +201,89 @@ impl ForwardingTables {
         let keeps_connections =
             wanted.values().any(|rules| !rules.former.is_empty() || !rules.steered_here.is_empty());
         send_if_changed(&self.keeps_connections_tx, keeps_connections);
-        for name in wanted.keys() {
-            self.interfaces.entry(name.clone()).or_default();
+        for (name, rules) in &wanted {
+            if self.keeper.rules(&name.0) != Some(rules) {
+                self.read_counters();
+                self.changed_at = self.clock.now();
+                self.keeper.set(&name.0, rules);
+                self.note_installation(name);
+            }
         }
-        for (name, interface) in &mut self.interfaces {
-            let now = self.clock.now();
-            let is_due = now >= interface.renew_at && self.pairs.has_tables(&name.0);
-            let rules = wanted.get(name);
-            if !is_due && rules == interface.rules.as_ref() {
-                continue;
-            }
-            self.metrics.packets.inc_by(interface.read_counters(&mut self.pairs, name, self.clock));
-            if rules != interface.rules.as_ref() {
-                interface.changed_at = now;
-            }
-            interface.rules = rules.cloned();
-            interface.renew_at = now + RENEW_INTERVAL;
-            let installed = interface.replace(&mut self.pairs, name);
-            interface.state.error = installed.err().map(|error| error.to_string());
-            interface.state.installed_at = self.clock.now();
+        let is_wanted = |name: &str| wanted.keys().any(|interface| interface.0 == name);
+        for (unused, _) in self.states.extract_if(.., |name, _| !is_wanted(&name.0)) {
+            self.keeper.remove(&unused.0);
+        }
+        if self.clock.now() >= self.inherited_until {
+            self.keeper.retain(is_wanted);
         }
         self.publish();
     }
 
     fn count_at(&self) -> Time {
-        let is_active = self
-            .interfaces
-            .values()
-            .any(|tables| self.counted_at < tables.changed_at + ACTIVE_TIME);
+        let is_active = self.counted_at < self.changed_at + ACTIVE_TIME;
         self.counted_at + if is_active { COUNTER_INTERVAL } else { IDLE_COUNTER_INTERVAL }
+    }
+
+    fn check(&mut self) {
+        self.read_counters();
+        for name in self.keeper.repair_and_renew().into_keys() {
+            self.note_installation(&InterfaceName(name));
+        }
+    }
+
+    fn note_installation(&mut self, interface: &InterfaceName) {
+        let state = self.states.entry(interface.clone()).or_default();
+        state.installed_at = self.clock.now();
+        if let Some(rules) = self.keeper.rules(&interface.0)
+            && self.keeper.error(&interface.0).is_none()
+        {
+            state.buckets = rules.buckets;
+            state.sent.retain(|ip, _| rules.next_hops.contains_key(ip));
+        }
     }
 
     fn read_counters(&mut self) {
         self.counted_at = self.clock.now();
-        for (name, interface) in &mut self.interfaces {
-            self.metrics.packets.inc_by(interface.read_counters(&mut self.pairs, name, self.clock));
+        // A flushed table keeps its counters, but they stand still. Other nodes would conclude that the network drops their packets,
+        // so the tables are verified at every reading.
+        self.keeper.verify();
+        for (name, state) in &mut self.states {
+            let Some(rules) = self.keeper.rules(&name.0).cloned() else { continue };
+            for table in self.keeper.tables_mut(&name.0) {
+                let Ok(increases) = table.read_counter_increases() else { continue };
+                let increase = |name: &str| increases.get(name).copied().unwrap_or(0);
+                if let Some(family) = table.family().address_family()
+                    && increase(RECEIVED_COUNTER) > 0
+                {
+                    state.received_at.insert(family, self.clock.now());
+                }
+                for next_hop in rules.next_hops.keys() {
+                    let count = increase(&next_hop_name(*next_hop));
+                    let sent = state.sent.entry(*next_hop).or_default();
+                    *sent = sent.saturating_add(count);
+                    self.metrics.packets.inc_by(count);
+                }
+                if increases.values().any(|count| *count > 0) {
+                    self.changed_at = self.counted_at;
+                }
+            }
+            state.counted_at = Some(self.counted_at);
         }
     }
 
-    fn publish(&self) {
+    fn publish(&mut self) {
         self.tables_tx.send_if_modified(|published| {
             let mut has_changed = false;
-            for (name, interface) in
-                self.interfaces.iter().filter(|(_, tables)| tables.rules.is_some())
-            {
+            for (name, state) in &mut self.states {
+                state.error = self.keeper.error(&name.0).map(str::to_owned);
                 let known = published.entry(name.clone()).or_default();
-                known.counted_at = interface.state.counted_at;
-                has_changed |= *known != interface.state;
-                known.clone_from(&interface.state);
+                known.counted_at = state.counted_at;
+                has_changed |= known != state;
+                known.clone_from(state);
             }
             has_changed
         });
     }
-}
-
-impl InterfaceTables {
-    /// Installs new tables, then removes the old ones.
-    fn replace(&mut self, pairs: &mut TablePairs, interface: &InterfaceName) -> io::Result<()> {
-        let rules = self.rules.clone().unwrap_or_default();
-        self.counters.clear();
-        for family in FAMILIES {
-            if rules.has_family(family) {
-                let spare = pairs.spare(&interface.0, family.into())?;
-                let name = spare.name().clone();
-                pairs.install(spare, || {
-                    table::install_batches(&name, family, &rules, TABLE_LIFETIME, is_tcp_loose())
-                })?;
-                self.counters.insert(family, BTreeMap::new());
-            } else {
-                pairs.retire(&interface.0, family.into());
-            }
-            pairs.remove_outdated(&interface.0, family.into());
-        }
-        self.state.buckets = rules.buckets;
-        self.state.sent.retain(|ip, _| rules.next_hops.contains_key(ip));
-        Ok(())
-    }
-
-    /// Updates the state from the counters. Returns the number of packets that were forwarded since the last time.
-    fn read_counters(
-        &mut self,
-        pairs: &mut TablePairs,
-        interface: &InterfaceName,
-        clock: Clock,
-    ) -> u64 {
-        let Some(rules) = self.rules.as_ref().filter(|_| self.state.error.is_none()) else {
-            return 0;
-        };
-        let started_at = clock.now();
-        // A flushed table keeps its counters, but they stand still. Other nodes would conclude that the network drops their packets,
-        // so the tables are verified at every reading.
-        if !pairs.verify(&interface.0) {
-            self.renew_at = Time::START;
-            return 0;
-        }
-        let mut forwarded = 0_u64;
-        for (family, before) in &mut self.counters {
-            let table = pairs.current(&interface.0, (*family).into());
-            let counters = table.and_then(|table| table.read_counters().ok()).unwrap_or_default();
-            if counters.is_empty() {
-                tracing::debug!(%interface, "forwarding table is gone, reinstalling it");
-                self.renew_at = Time::START;
-                return forwarded;
-            }
-            if increase(before, &counters, RECEIVED_COUNTER) > 0 {
-                self.state.received_at.insert(*family, clock.now());
-            }
-            for next_hop in rules.next_hops.keys() {
-                let count = increase(before, &counters, &next_hop_name(*next_hop));
-                let sent = self.state.sent.entry(*next_hop).or_default();
-                *sent = sent.saturating_add(count);
-                forwarded = forwarded.saturating_add(count);
-            }
-            if counters.keys().any(|name| increase(before, &counters, name) > 0) {
-                self.changed_at = started_at;
-            }
-            *before = counters;
-        }
-        self.state.counted_at = Some(started_at);
-        forwarded
-    }
-}
-
-/// Returns by how much the counter `name` has grown between two readings.
-fn increase(before: &BTreeMap<String, u64>, after: &BTreeMap<String, u64>, name: &str) -> u64 {
-    let before = before.get(name).copied().unwrap_or(0);
-    let after = after.get(name).copied().unwrap_or(0);
-    after.saturating_sub(before)
 }
 
 /// Adds the next hops and the former VIPs in `table` to `rules`.
