@@ -1,12 +1,12 @@
 //! Keeps the tables of [`announcer_core::lost_nodes::table`] installed, and deletes the conntrack entries that they outdate.
 
 use crate::net::conntrack::{Conntrack, delete_matching_entries};
-use crate::net::nftables::pairs::TablePairs;
+use crate::table_keeper::{Installation, OnRefusal, TableKeeper, TableRules};
 use announcer_core::lost_nodes::avoidance::{Avoided, EntryFate};
-use announcer_core::lost_nodes::table::{RENEWAL_INTERVAL, install_batches, renewal_batches};
+use announcer_core::lost_nodes::table::{LIFETIME, PortRules, install_batches, renewal_batches};
 use announcer_core::wire::conntrack::AddressField;
 use announcer_core::wire::conntrack_scan::ConntrackScan;
-use announcer_core::wire::nftables::TableKind;
+use announcer_core::wire::nftables::{Batch, TableFamily, TableKind, TableName};
 use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
@@ -21,14 +21,42 @@ const CLEANUP_DELAY: Duration = Duration::from_millis(100);
 /// Time limit for reading conntrack; the rules must not expire meanwhile.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 
+#[derive(Clone, PartialEq)]
+struct AvoidanceRules {
+    rules: PortRules,
+    /// The mark for which kube-proxy masquerades.
+    mark: u32,
+}
+
+impl TableRules for AvoidanceRules {
+    const FEATURE: &str = "lost nodes";
+    const WITHOUT_TABLE: &str = "connections still go to the pods of lost nodes";
+    const KINDS: [TableKind; 2] = [TableKind::LostNodesA, TableKind::LostNodesB];
+    // The old rules may admit clients that the Service now refuses.
+    const ON_REFUSAL: OnRefusal = OnRefusal::RemoveFormerTable;
+
+    fn needs_table(&self, family: TableFamily) -> bool {
+        self.rules.keys().any(|(vip, _)| family == Family::of(*vip).into())
+    }
+
+    fn lifetime(&self) -> Option<Duration> {
+        Some(LIFETIME)
+    }
+
+    fn install_batches(&self, name: &TableName, family: TableFamily) -> Vec<Batch> {
+        let batches = |family| install_batches(name.table(), family, &self.rules, self.mark);
+        family.address_family().map(batches).unwrap_or_default()
+    }
+
+    fn renewal_batches(&self, name: &TableName, family: TableFamily) -> Option<Vec<Batch>> {
+        Some(renewal_batches(name.table(), family.address_family()?, &self.rules))
+    }
+}
+
 /// The tables of both families. Its methods wait for the kernel.
 pub(super) struct Tables {
-    pairs: TablePairs,
+    keeper: TableKeeper<AvoidanceRules>,
     avoided: Avoided,
-    mark: u32,
-    /// Why the kernel does not have the rules.
-    problem: Option<String>,
-    renew_at: Instant,
     cleanup_at: Option<Instant>,
     has_waiting_flows: bool,
 }
@@ -36,26 +64,17 @@ pub(super) struct Tables {
 impl Tables {
     /// Removes the tables of a previous process, whose endpoints and source ranges may be out of date.
     pub(super) fn new(instance: &str) -> Self {
-        let mut pairs =
-            TablePairs::new("lost nodes", TableKind::LostNodesA, TableKind::LostNodesB, instance);
-        if let Err(error) = pairs.inherit() {
-            tracing::debug!(%error, "failed to list the nftables tables of a previous process");
-        }
-        pairs.remove_all(ALL_INTERFACES);
-        pairs.close_unused_sockets();
         Self {
-            pairs,
+            keeper: TableKeeper::without_inherited(instance),
             avoided: Avoided::default(),
-            mark: 0,
-            problem: None,
-            renew_at: Instant::now(),
             cleanup_at: None,
             has_waiting_flows: false,
         }
     }
 
+    /// Returns why the kernel does not have the rules.
     pub(super) fn problem(&self) -> Option<&str> {
-        self.problem.as_deref()
+        self.keeper.error(ALL_INTERFACES)
     }
 
     /// Returns whether the last cleanup has left entries that are deleted unless their pod is back soon.
@@ -64,25 +83,24 @@ impl Tables {
     }
 
     pub(super) fn next_timeout(&self) -> Option<Instant> {
-        if self.avoided.rules.is_empty() {
-            return None;
-        }
-        Some(self.cleanup_at.map_or(self.renew_at, |cleanup_at| cleanup_at.min(self.renew_at)))
+        self.keeper.next_check().into_iter().chain(self.cleanup_at).min()
     }
 
     /// Makes the rules of `avoided` all that the kernel has, and does what is due.
     pub(super) fn sync(&mut self, avoided: Avoided, mark: u32) {
-        let mut needs_install = avoided.rules != self.avoided.rules || mark != self.mark;
-        if self.problem.is_none() && !avoided.abandoned.is_subset(&self.avoided.abandoned) {
+        if !avoided.abandoned.is_subset(&self.avoided.abandoned) {
             self.cleanup_at.get_or_insert_with(Instant::now);
         }
+        let rules = AvoidanceRules { rules: avoided.rules.clone(), mark };
         self.avoided = avoided;
-        self.mark = mark;
-        if !needs_install && Instant::now() >= self.renew_at {
-            needs_install = !self.renew();
-        }
-        if needs_install {
-            self.install();
+        let is_changed = self.keeper.set(ALL_INTERFACES, &rules);
+        let is_repaired =
+            self.keeper.check_if_due().get(ALL_INTERFACES) == Some(&Installation::Repair);
+        if self.avoided.rules.is_empty() || self.problem().is_some() {
+            self.cleanup_at = None;
+            self.has_waiting_flows = false;
+        } else if is_changed || is_repaired {
+            self.cleanup_at.get_or_insert_with(|| Instant::now() + CLEANUP_DELAY);
         }
         if self.cleanup_at.take_if(|due| Instant::now() >= *due).is_some()
             && let Err(error) = self.clean_up_conntrack()
@@ -93,54 +111,6 @@ impl Tables {
 
     fn families(&self) -> BTreeSet<Family> {
         self.avoided.rules.keys().map(|(vip, _)| Family::of(*vip)).collect()
-    }
-
-    fn install(&mut self) {
-        self.problem = None;
-        self.renew_at = Instant::now() + RENEWAL_INTERVAL;
-        let wanted = self.families();
-        for family in [Family::V4, Family::V6] {
-            self.pairs.retire(ALL_INTERFACES, family.into());
-            if wanted.contains(&family)
-                && let Err(error) = self.install_family(family)
-            {
-                self.problem = Some(error.to_string());
-            }
-            // Also after an error: the old rules may admit clients that the Service now refuses.
-            self.pairs.remove_outdated(ALL_INTERFACES, family.into());
-        }
-        if wanted.is_empty() || self.problem.is_some() {
-            self.cleanup_at = None;
-            self.has_waiting_flows = false;
-        } else if self.cleanup_at.is_none() {
-            self.cleanup_at = Some(Instant::now() + CLEANUP_DELAY);
-        }
-    }
-
-    fn install_family(&mut self, family: Family) -> io::Result<()> {
-        let spare = self.pairs.spare(ALL_INTERFACES, family.into())?;
-        let name = spare.name().clone();
-        self.pairs.install(spare, || {
-            install_batches(name.table(), family, &self.avoided.rules, self.mark)
-        })
-    }
-
-    /// Returns false if the tables have to be installed again.
-    fn renew(&mut self) -> bool {
-        self.renew_at = Instant::now() + RENEWAL_INTERVAL;
-        if !self.pairs.verify(ALL_INTERFACES) {
-            return false;
-        }
-        for family in self.families() {
-            let Some(table) = self.pairs.current(ALL_INTERFACES, family.into()) else {
-                return false;
-            };
-            let batches = renewal_batches(table.name().table(), family, &self.avoided.rules);
-            if batches.iter().any(|batch| table.change(batch).is_err()) {
-                return false;
-            }
-        }
-        true
     }
 
     fn clean_up_conntrack(&mut self) -> io::Result<()> {

@@ -32,10 +32,8 @@ use std::time::Duration;
 use types::address::Family;
 use types::kubernetes::{Protocol, ServicePort};
 
-/// Time between two renewals. It is long because iptables reads all its rules anew after each transaction.
-pub const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
-/// Time for which the rules match after the last renewal.
-const LIFETIME: Duration = Duration::from_secs(15);
+/// Time for which the rules match after the last renewal. It is long because iptables reads all its rules anew after each transaction.
+pub const LIFETIME: Duration = Duration::from_secs(15);
 /// Before `dstnat`, where kube-proxy has its rules, and after the redirects of load balancers.
 const NAT_PRIORITY: i32 = -105;
 /// Limit of the rules or elements in a transaction, which has to fit into the socket buffer.
