@@ -63,7 +63,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
             macvlans: Macvlans::open(&instance, network_rx)
                 .await
                 .context("cannot open a netlink socket")?,
-            tables: TranslationTables::new(instance, budget.clone()),
+            tables: TranslationTables::new(&instance, budget.clone()),
             budget,
             sockets: Sockets::default(),
             plan_rx,
@@ -114,6 +114,7 @@ impl Driver {
                 },
                 () = self.sockets.wait_until_readable() => {}
                 () = sleep_until(timeout) => {}
+                () = sleep_until(self.tables.next_check()) => {}
             }
             let next_pass = tokio::time::sleep(MIN_PASS_INTERVAL);
             inputs.extend(self.sockets.receive());

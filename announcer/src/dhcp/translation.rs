@@ -3,7 +3,8 @@
 
 use crate::dhcp::sockets::Sockets;
 use crate::kernel_features;
-use crate::net::nftables::{InstanceTables, NftablesTable, is_bridge};
+use crate::net::nftables::is_bridge;
+use crate::table_keeper::{TableKeeper, TableRules};
 use announcer_core::dhcp::announcements::MacAnnouncements;
 use announcer_core::dhcp::frames::announcement;
 use announcer_core::dhcp::leases::Leases;
@@ -16,17 +17,11 @@ use announcer_core::model::vip_groups::OwnershipByInterface;
 use announcer_core::wire::nftables::{Batch, TableFamily, TableKind, TableName};
 use shared::clock::Clock;
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
-use std::io;
-use std::time::Duration;
-use types::log_once::LogOnce;
+use std::time::{Duration, Instant};
 use types::state_machine::Time;
 
 /// Entries expire, so that a crashed process leaves nothing that has an effect.
 const ENTRY_LIFETIME: Duration = Duration::from_secs(65);
-const REFRESH_INTERVAL: Duration = Duration::from_secs(20);
-/// Interval at which it is checked that no other program has removed a table.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest time for which a shutdown waits for the ARP budget, so that each VIP gets a first
 /// announcement.
 const MAX_ANNOUNCE_TIME: Duration = Duration::from_millis(1_500);
@@ -36,60 +31,75 @@ const MAX_REPEAT_TIME: Duration = Duration::from_millis(200);
 /// announcement.
 const LAST_FRAMES_TIME: Duration = Duration::from_millis(50);
 
+/// What the tables of one interface translate.
+#[derive(Clone, PartialEq)]
+struct TranslationRules {
+    parent: ParentInterface,
+    translations: MacTranslations,
+}
+
+impl TableRules for TranslationRules {
+    const FEATURE: &str = "MAC translation";
+    const WITHOUT_TABLE: &str = "leased addresses are announced with the MAC address of the node";
+    const KINDS: [TableKind; 2] = [TableKind::MacTranslation; 2];
+
+    fn needs_table(&self, family: TableFamily) -> bool {
+        family == TableFamily::Netdev || is_bridge(&self.parent.name)
+    }
+
+    fn lifetime(&self) -> Option<Duration> {
+        Some(ENTRY_LIFETIME)
+    }
+
+    fn install_batches(&self, name: &TableName, family: TableFamily) -> Vec<Batch> {
+        let (macs, lifetime) = (&self.translations, ENTRY_LIFETIME);
+        if family == TableFamily::Bridge {
+            let node_mac = self.parent.mac;
+            return vec![mac_translation::install_bridge_batch(name, macs, node_mac, lifetime)];
+        }
+        let has_egress_hook = kernel_features::has(KernelFeature::MacTranslation);
+        vec![mac_translation::install_batch(name, macs, lifetime, has_egress_hook)]
+    }
+}
+
 /// The tables of all interfaces.
 pub(super) struct TranslationTables {
-    instance: InstanceTables,
-    /// By the name of their interface, and their family.
-    tables: BTreeMap<(String, TableFamily), NftablesTable>,
+    keeper: TableKeeper<TranslationRules>,
     /// VIPs whose neighbors know a hardware address that is not accepted any more.
     outdated: MacAnnouncements,
     budget: ArpBudget,
     installed: BTreeMap<ParentInterface, MacTranslations>,
-    refresh_at: Time,
-    check_at: Time,
-    errors: LogOnce<String>,
 }
 
 impl TranslationTables {
     /// Removes the tables that a crashed process has left.
-    pub(super) fn new(instance: String, budget: ArpBudget) -> Self {
-        let instance = InstanceTables::new(TableKind::MacTranslation, instance);
-        instance.remove_stale([]);
+    pub(super) fn new(instance: &str, budget: ArpBudget) -> Self {
         Self {
-            instance,
-            tables: BTreeMap::new(),
+            keeper: TableKeeper::without_inherited(instance),
             outdated: MacAnnouncements::default(),
             budget,
-            check_at: Time::START,
             installed: BTreeMap::new(),
-            refresh_at: Time::START,
-            errors: LogOnce::new(),
         }
     }
 
+    /// Returns when the next announcement is due.
     pub(super) fn next_timeout(&self) -> Option<Time> {
-        let check_at = (!self.installed.is_empty()).then_some(self.check_at);
-        check_at.into_iter().chain(self.outdated.next_timeout()).min()
+        self.outdated.next_timeout()
+    }
+
+    pub(super) fn next_check(&self) -> Option<Instant> {
+        self.keeper.next_check()
     }
 
     pub(super) fn sync(&mut self, wanted: BTreeMap<ParentInterface, MacTranslations>, now: Time) {
-        if now >= self.check_at {
-            self.check_at = now + CHECK_INTERVAL;
-            if !self.tables.values().all(|table| table.verify("MAC translation")) {
-                self.refresh_at = now;
-            }
-        }
-        if wanted == self.installed && now < self.refresh_at {
+        self.keeper.check_if_due();
+        if wanted == self.installed {
             return;
         }
-        let is_wanted = |name: &str| wanted.keys().any(|parent| parent.name == name);
-        let unused = self.tables.extract_if(.., |(name, _), _| !is_wanted(name));
-        let mut results: Vec<_> =
-            unused.map(|(_, table)| Ok(table.remove(Batch::default())?)).collect();
-        results.extend(wanted.iter().map(|(parent, macs)| self.install(parent, macs)));
-        let errors = results.into_iter().filter_map(|result| Some(result.err()?.to_string()));
-        for error in self.errors.update(errors) {
-            tracing::warn!(%error, "failed to install nftables table for the MAC addresses of DHCP leases");
+        self.keeper.retain(|name| wanted.keys().any(|parent| parent.name == name));
+        for (parent, translations) in wanted.clone() {
+            let rules = TranslationRules { parent, translations };
+            self.keeper.set(&rules.parent.name, &rules);
         }
         for (parent, before) in &self.installed {
             let is_same =
@@ -98,7 +108,7 @@ impl TranslationTables {
                 self.outdated.add(now, parent, *vip);
             }
         }
-        (self.installed, self.refresh_at) = (wanted, now + REFRESH_INTERVAL);
+        self.installed = wanted;
     }
 
     /// Announces the VIPs that have lost the hardware address of their lease, and that this node still owns. Clients would else wait
@@ -120,43 +130,6 @@ impl TranslationTables {
         for (parent, vip, permit) in self.outdated.take_due(now, &self.budget) {
             sockets.send_neighbor(&announcement(vip.ip(), parent.mac), permit);
         }
-    }
-
-    fn install(
-        &mut self,
-        parent: &ParentInterface,
-        translations: &MacTranslations,
-    ) -> io::Result<()> {
-        let name = self.instance.name(&parent.name).map_err(io::Error::other)?;
-        let has_egress_hook = kernel_features::has(KernelFeature::MacTranslation);
-        let batch =
-            mac_translation::install_batch(&name, translations, ENTRY_LIFETIME, has_egress_hook);
-        self.install_table(TableFamily::Netdev, &name, batch)?;
-        if is_bridge(&parent.name) {
-            let batch = mac_translation::install_bridge_batch(
-                &name,
-                translations,
-                parent.mac,
-                ENTRY_LIFETIME,
-            );
-            self.install_table(TableFamily::Bridge, &name, batch)?;
-        }
-        Ok(())
-    }
-
-    fn install_table(
-        &mut self,
-        family: TableFamily,
-        name: &TableName,
-        batch: Batch,
-    ) -> io::Result<()> {
-        match self.tables.entry((name.interface().to_owned(), family)) {
-            Entry::Occupied(mut table) => table.get_mut().install([batch])?,
-            Entry::Vacant(vacant) => {
-                _ = vacant.insert(NftablesTable::create(family, name.clone(), [batch])?)
-            }
-        }
-        Ok(())
     }
 
     /// Tells neighbors that the VIPs are at the hardware address of the node, and removes the tables.
