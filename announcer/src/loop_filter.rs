@@ -2,26 +2,45 @@
 
 use crate::context::Context;
 use crate::daemon::Daemon;
-use crate::net::nftables::{NftablesTable, remove_stale_tables, remove_table};
+use crate::table_keeper::{CHECK_INTERVAL, TableKeeper, TableRules};
 use announcer_core::bgp::routes::Routes;
-use announcer_core::loop_filter::{LoopFilter, RENEW_INTERVAL};
+use announcer_core::loop_filter::{LIFETIME, LoopFilter};
 use announcer_core::model::bgp_peer::PeerName;
 use announcer_core::model::host_network::HostNetwork;
-use announcer_core::wire::nftables::{TableKind, TableName};
+use announcer_core::wire::nftables::{Batch, TableFamily, TableKind, TableName};
 use ipnet::IpNet;
+use shared::clock::sleep_until;
 use shared::signals;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep, sleep_until};
-use types::address::Family;
+use tokio::time::sleep;
 
 /// Removes the tables when it is stopped.
 pub(crate) const TASK: &str = "loop filter";
-/// Pause between two updates. The tables are replaced as a whole, and no client waits for them.
-const UPDATE_PAUSE: Duration = Duration::from_secs(1);
+/// Stands for the interface in the names of the tables.
+const ALL_INTERFACES: &str = "all";
+
+impl TableRules for LoopFilter {
+    const FEATURE: &str = TASK;
+    const WITHOUT_TABLE: &str =
+        "packets to closed ports may circle between this node and its router";
+    const KINDS: [TableKind; 2] = [TableKind::LoopFilter; 2];
+
+    fn needs_table(&self, family: TableFamily) -> bool {
+        family.address_family().is_some_and(|family| self.has_family(family))
+    }
+
+    fn lifetime(&self) -> Option<Duration> {
+        Some(LIFETIME)
+    }
+
+    fn install_batches(&self, name: &TableName, family: TableFamily) -> Vec<Batch> {
+        let batches = |family| Self::install_batches(self, name.table(), family);
+        family.address_family().map(batches).unwrap_or_default()
+    }
+}
 
 /// The routes of this node.
 #[derive(Default, PartialEq)]
@@ -32,6 +51,10 @@ struct Announced {
 }
 
 impl Announced {
+    fn is_empty(&self) -> bool {
+        self.in_table.is_empty() && self.by_bgp.iter().all(|routes| routes.is_empty())
+    }
+
     fn filter(&self, network: &HostNetwork) -> LoopFilter {
         let prefixes = self.by_bgp.iter().flat_map(|routes| routes.keys()).chain(&self.in_table);
         LoopFilter::new(prefixes.copied().collect(), &self.peers, network)
@@ -50,75 +73,41 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     });
     let instance = context.config.hello.sender.instance.clone();
     let stop_rx = daemon.stop_signal(TASK);
-    daemon.spawn(TASK, run(instance, announced_rx, context.network.subscribe(), stop_rx));
+    daemon.spawn_fallible(TASK, run(instance, announced_rx, context.network.subscribe(), stop_rx));
 }
 
 async fn run(
     instance: String,
     mut announced_rx: watch::Receiver<Announced>,
-    network_rx: watch::Receiver<Arc<HostNetwork>>,
+    mut network_rx: watch::Receiver<Arc<HostNetwork>>,
     mut stop_rx: watch::Receiver<bool>,
-) {
-    let mut tables =
-        Tables { instance, installed: None, renew_at: Instant::now(), has_warned: false };
+) -> anyhow::Result<()> {
+    let mut keeper = spawn_blocking(move || TableKeeper::with_inherited(&instance)).await?;
+    announced_rx.mark_changed();
     loop {
-        let filter = announced_rx.borrow_and_update().filter(&network_rx.borrow());
-        tables.update(filter).await;
-        let changed = async {
-            sleep(UPDATE_PAUSE).await;
-            announced_rx.changed().await
+        let has_routes = !announced_rx.borrow().is_empty();
+        let has_changed = tokio::select! {
+            biased;
+            () = signals::wait_for_shutdown(&mut stop_rx) => break,
+            Ok(()) = announced_rx.changed() => true,
+            Ok(()) = network_rx.changed(), if has_routes => true,
+            () = sleep_until(keeper.next_check()) => false,
         };
+        let filter = has_changed
+            .then(|| announced_rx.borrow_and_update().filter(&network_rx.borrow_and_update()));
+        let update = move || {
+            if let Some(filter) = filter {
+                keeper.set(ALL_INTERFACES, &filter);
+            }
+            keeper.check_if_due();
+            keeper
+        };
+        keeper = spawn_blocking(update).await?;
+        // The tables are replaced as a whole, and no client waits for them.
         tokio::select! {
-            Ok(()) = changed => {}
-            () = sleep_until(tables.renew_at) => {}
+            () = sleep(CHECK_INTERVAL) => {}
             () = signals::wait_for_shutdown(&mut stop_rx) => break,
         }
     }
-    tables.update(LoopFilter::default()).await;
-}
-
-struct Tables {
-    instance: String,
-    /// `None` while those of a previous process may be there.
-    installed: Option<LoopFilter>,
-    renew_at: Instant,
-    has_warned: bool,
-}
-
-impl Tables {
-    async fn update(&mut self, filter: LoopFilter) {
-        let is_empty = filter == LoopFilter::default();
-        let is_due = Instant::now() >= self.renew_at;
-        if is_due {
-            self.renew_at = Instant::now() + RENEW_INTERVAL;
-        }
-        if self.installed.as_ref() == Some(&filter) && (is_empty || !is_due) {
-            return;
-        }
-        self.installed = Some(filter.clone());
-        let instance = self.instance.clone();
-        if let Ok(Err(error)) = spawn_blocking(move || install(&instance, &filter)).await
-            && !is_empty
-            && !self.has_warned
-        {
-            tracing::warn!(%error, "failed to install the loop filter, packets to closed ports may circle between this node and its router");
-            self.has_warned = true;
-        }
-    }
-}
-
-fn install(instance: &str, filter: &LoopFilter) -> io::Result<()> {
-    if *filter == LoopFilter::default() {
-        return remove_stale_tables(TableKind::LoopFilter, instance, &[]).map(drop);
-    }
-    let name = TableName::new(TableKind::LoopFilter, instance, "all").map_err(io::Error::other)?;
-    for family in [Family::V4, Family::V6] {
-        let batches = filter.install_batches(name.table(), family);
-        if batches.is_empty() {
-            remove_table(family.into(), name.table())?;
-        } else {
-            NftablesTable::create(family.into(), name.clone(), batches)?;
-        }
-    }
-    Ok(())
+    Ok(spawn_blocking(move || keeper.remove(ALL_INTERFACES)).await?)
 }

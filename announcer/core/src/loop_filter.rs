@@ -25,10 +25,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use types::address::Family;
 
-/// Interval at which the tables are installed anew.
-pub const RENEW_INTERVAL: Duration = Duration::from_secs(30);
-/// Time for which they drop packets after a crash.
-const LIFETIME: Duration = Duration::from_secs(90);
+/// Time for which the tables drop packets after a crash.
+pub const LIFETIME: Duration = Duration::from_secs(90);
 /// Limit of the ranges in a transaction, which has to fit into the socket buffer.
 const MAX_RANGES_PER_BATCH: usize = 1_000;
 const CHAIN: &str = "forwarded";
@@ -59,13 +57,20 @@ impl LoopFilter {
         Self { uplinks, prefixes: IpNet::aggregate(&prefixes) }
     }
 
+    /// Returns whether it drops any packet of `family`.
+    #[must_use]
+    pub fn has_family(&self, family: Family) -> bool {
+        !self.uplinks.is_empty()
+            && self.prefixes.iter().any(|prefix| Family::of(prefix.addr()) == family)
+    }
+
     /// Returns the transactions that replace `table`; none if `family` needs no table.
     #[must_use]
     pub fn install_batches(&self, table: &str, family: Family) -> Vec<Batch> {
-        let ranges = joined_ranges(family, &self.prefixes);
-        if ranges.is_empty() || self.uplinks.is_empty() {
+        if !self.has_family(family) {
             return Vec::new();
         }
+        let ranges = joined_ranges(family, &self.prefixes);
         let uplinks = Set::expiring("uplinks", 1, KeyType::InterfaceIndex);
         let prefixes = Set {
             name: "prefixes",
