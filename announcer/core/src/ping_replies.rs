@@ -28,9 +28,7 @@ use types::kubernetes::NodeName;
 
 /// Stands for the interface in the names of the tables, which have none.
 pub const TABLE_SUFFIX: &str = "all";
-/// Interval at which the tables are installed anew.
-pub const RENEW_INTERVAL: Duration = Duration::from_secs(30);
-/// Time for which they answer after the process has ended.
+/// Time for which the tables answer after the process has ended.
 pub const LIFETIME: Duration = Duration::from_secs(90);
 /// Name of the set with the addresses.
 pub const ADDRESS_SET: &str = "addresses";

@@ -2,7 +2,7 @@
 
 use super::fixture::SOON;
 use crate::dhcp::fixture::shell;
-use announcer_core::ping_replies::{ADDRESS_SET, RENEW_INTERVAL};
+use announcer_core::ping_replies::{ADDRESS_SET, LIFETIME};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::net::IpAddr;
@@ -89,7 +89,7 @@ async fn process_without_the_api_server_renews_the_table_of_the_one_before() -> 
     let tables = nft(&lab.segment, "n1", "list tables ip").await?;
     let table = tables.split_whitespace().find(|word| word.starts_with("kube-vip.ping"));
     let set = format!("ip {} {ADDRESS_SET}", table.context("no table")?);
-    let nearly_expired = RENEW_INTERVAL.as_secs() - 1;
+    let nearly_expired = LIFETIME.as_secs() / 3 - 1;
     let change =
         format!("flush set {set}\nadd element {set} {{ {VIP} timeout {nearly_expired}s }}");
     nft(&lab.segment, "n1", &change).await?;
