@@ -1,31 +1,53 @@
 //! Finds load balancers that the firewall of this host blocks, by the tables of [`announcer_core::balancer::connection_counters`].
 
-use crate::balancer::tables::Tables;
+use crate::balancer::tables::{ALL_INTERFACES, Tables};
 use crate::kernel_features;
 use crate::net::netfilter::NetfilterError;
+use crate::table_keeper::TableRules;
 use announcer_core::balancer::Frontend;
 use announcer_core::balancer::connection_counters::{self, ARRIVED, PASSED, counter_name};
 use announcer_core::balancer::firewall::{ConnectionCounts, DropDetector};
 use announcer_core::balancer::redirect::Redirect;
 use announcer_core::kernel_features::KernelFeature;
-use announcer_core::wire::nftables::{TableKind, TableNameError};
+use announcer_core::wire::nftables::{Batch, TableFamily, TableKind, TableName};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use types::address::Family;
 use types::state_machine::Time;
+
+#[derive(Debug, Clone, PartialEq)]
+struct CountedPorts(BTreeSet<Redirect>);
+
+impl TableRules for CountedPorts {
+    const FEATURE: &str = "connection counters";
+    const WITHOUT_TABLE: &str = "a firewall that blocks a load balancer is not noticed";
+    const KINDS: [TableKind; 2] = [TableKind::ConnectionCounters; 2];
+
+    fn needs_table(&self, family: TableFamily) -> bool {
+        self.0.iter().any(|port| family == Family::of(port.from.ip()).into())
+            && kernel_features::has(KernelFeature::Counters)
+    }
+
+    fn lifetime(&self) -> Option<Duration> {
+        None
+    }
+
+    fn install_batches(&self, name: &TableName, family: TableFamily) -> Vec<Batch> {
+        let batch = |family| connection_counters::install_batch(name, family, &self.0);
+        Vec::from_iter(family.address_family().map(batch))
+    }
+}
 
 /// The counters of all load balancers.
 #[derive(Debug)]
 pub(super) struct FirewallCheck {
-    tables: Tables,
+    tables: Tables<CountedPorts>,
     detectors: BTreeMap<(Frontend, Family), DropDetector>,
 }
 
 impl FirewallCheck {
-    pub(super) fn new(instance: &str) -> Result<Self, TableNameError> {
-        Ok(Self {
-            tables: Tables::new(TableKind::ConnectionCounters, instance)?,
-            detectors: BTreeMap::new(),
-        })
+    pub(super) fn new(instance: &str) -> Self {
+        Self { tables: Tables::new(instance), detectors: BTreeMap::new() }
     }
 
     /// Counts connections to `ports`. Returns those of `served` that are blocked: the load balancers that accept connections, with the
@@ -37,21 +59,15 @@ impl FirewallCheck {
         now: Time,
     ) -> BTreeSet<Frontend> {
         self.detectors.retain(|key, _| served.contains(key));
-        let blocked =
-            self.install_counters(ports).and_then(|()| self.find_blocked_by_counters(served, now));
-        blocked.unwrap_or_else(|error| {
+        let is_repaired = !self.tables.keeper.check().is_empty();
+        let is_changed = self.tables.keeper.set(ALL_INTERFACES, &CountedPorts(ports.clone()));
+        if is_repaired || is_changed {
+            self.detectors.clear();
+        }
+        self.find_blocked_by_counters(served, now).unwrap_or_else(|error| {
             tracing::debug!(%error, "cannot count connections to load balancers");
             BTreeSet::new()
         })
-    }
-
-    fn install_counters(&mut self, ports: &BTreeSet<Redirect>) -> Result<(), NetfilterError> {
-        if self.tables.is_installed_for(ports) || !kernel_features::has(KernelFeature::Counters) {
-            return Ok(());
-        }
-        self.detectors.clear();
-        self.tables
-            .install(ports, |name, family| connection_counters::install_batch(name, family, ports))
     }
 
     fn find_blocked_by_counters(
@@ -61,7 +77,10 @@ impl FirewallCheck {
     ) -> Result<BTreeSet<Frontend>, NetfilterError> {
         let mut blocked = BTreeSet::new();
         for family in served.iter().map(|(_, family)| *family).collect::<BTreeSet<_>>() {
-            let counters = self.tables.counters(family)?;
+            let Some(table) = self.tables.keeper.table(ALL_INTERFACES, family.into()) else {
+                continue;
+            };
+            let counters = table.read_counters()?;
             for key @ (frontend, _) in
                 served.iter().filter(|(_, served_family)| *served_family == family)
             {

@@ -69,7 +69,7 @@ impl Redirect {
 }
 
 /// What the rules depend on, beside the redirects.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
     /// Source port of the datagrams that renew the elements.
     pub keepalive_port: u16,
