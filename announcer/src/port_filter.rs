@@ -5,34 +5,74 @@
 pub mod report;
 
 use crate::kernel_features;
-use crate::net::nftables::pairs::TablePairs;
 use crate::net::nftables::{InstanceTables, NftablesTable};
 use crate::port_filter::report::PortFilterReport;
+use crate::table_keeper::{TableKeeper, TableRules, renew_sets};
 use announcer_core::kernel_features::KernelFeature;
 use announcer_core::port_filter::table::{self, GUARDED_SETS, RESTRICTED_SETS, TABLE_SUFFIX};
 use announcer_core::port_filter::{FilterRules, changes};
-use announcer_core::wire::nftables::{Batch, TableFamily, TableKind};
+use announcer_core::wire::nftables::{Batch, TableFamily, TableKind, TableName};
 use shared::tasks::send_if_changed;
 use std::io;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
+
+/// What the table contains, and for how long.
+#[derive(Debug, Clone, PartialEq)]
+struct FilterTable {
+    rules: Arc<FilterRules>,
+    /// Port of the messages of direct server return, which pass.
+    dsr_port: u16,
+    lifetime: Duration,
+}
+
+impl TableRules for FilterTable {
+    const FEATURE: &str = "port filter";
+    const WITHOUT_TABLE: &str = "closed ports of addresses may be open";
+    const KINDS: [TableKind; 2] = [TableKind::PortFilterA, TableKind::PortFilterB];
+
+    fn needs_table(&self, _: TableFamily) -> bool {
+        !self.rules.is_empty() && kernel_features::has_port_filter()
+    }
+
+    fn lifetime(&self) -> Option<Duration> {
+        Some(self.lifetime)
+    }
+
+    fn install_batches(&self, name: &TableName, _: TableFamily) -> Vec<Batch> {
+        let has_counters = kernel_features::has(KernelFeature::DropCounters);
+        let create = table::create_batch(name, self.dsr_port, has_counters);
+        let empty = FilterRules::default();
+        let filling = changes::steps(name, &empty, &self.rules, self.lifetime);
+        Batch::packed(std::iter::once(create).chain(filling)).collect()
+    }
+
+    fn change_batches(
+        &self,
+        before: &Self,
+        name: &TableName,
+        _: TableFamily,
+    ) -> Option<Vec<Batch>> {
+        let steps = changes::steps(name, &before.rules, &self.rules, self.lifetime);
+        Some(Batch::packed(steps).collect())
+    }
+
+    fn renewal_batches(&self, name: &TableName, _: TableFamily) -> Option<Vec<Batch>> {
+        Some(Batch::packed(changes::renewals(name, &self.rules, self.lifetime)).collect())
+    }
+}
 
 /// The port filter of this instance. Its methods take the `timeout` after which no address of this node is left without a renewal.
 #[derive(Debug)]
 pub struct PortFilter {
-    pairs: TablePairs,
+    /// The tables of the previous process go on until it has rules.
+    keeper: TableKeeper<FilterTable>,
     /// The filters on each interface that 0.8.0 has. Those of a killed process never expire.
     interface_filters: InstanceTables,
-    /// Port of the messages of direct server return, which pass.
     dsr_port: u16,
-    /// `None` until they are known. The tables of the previous process go on meanwhile.
-    rules: Option<FilterRules>,
-    /// Time at which the first address of the current table expires.
-    expires_at: Instant,
-    /// The kernel was asked to add the chain for resets to that table.
+    /// The kernel was asked to add the chain for resets to the current table.
     has_tried_resets: bool,
-    /// Why the kernel does not have the rules.
-    error: Option<String>,
     report_tx: watch::Sender<PortFilterReport>,
 }
 
@@ -40,76 +80,63 @@ impl PortFilter {
     /// Creates the filter of `instance`. It asks the kernel nothing yet.
     #[must_use]
     pub fn new(instance: &str, dsr_port: u16, report_tx: watch::Sender<PortFilterReport>) -> Self {
-        let pairs = TablePairs::new(
-            "port filter",
-            TableKind::PortFilterA,
-            TableKind::PortFilterB,
-            instance,
-        );
         Self {
-            pairs,
+            keeper: TableKeeper::new(instance),
             interface_filters: InstanceTables::new(TableKind::InterfaceFilter, instance.to_owned()),
             dsr_port,
-            rules: None,
-            expires_at: Instant::now(),
             has_tried_resets: false,
-            error: None,
             report_tx,
         }
     }
 
     /// Takes over the tables that a previous process has left in the network namespace of this thread. Call it first.
     pub fn inherit(&mut self) {
-        if let Err(error) = self.pairs.inherit() {
-            tracing::debug!(%error, "cannot list the port filters of the previous process");
-        }
+        drop(self.keeper.inherit());
     }
 
     /// Returns the rules that were set last.
     #[must_use]
-    pub const fn rules(&self) -> Option<&FilterRules> {
-        self.rules.as_ref()
+    pub fn rules(&self) -> Option<&FilterRules> {
+        self.keeper.rules(TABLE_SUFFIX).map(|table| &*table.rules)
     }
 
     /// Has the kernel follow `rules`. If it refuses, [`Self::maintain`] tries again.
     pub fn set_rules(&mut self, rules: FilterRules, timeout: Duration) {
-        let before = self.rules.take();
-        if before.as_ref() != Some(&rules) {
-            self.apply(before.as_ref(), &rules, timeout);
+        let is_first = self.rules().is_none();
+        if self.rules() != Some(&rules) {
+            let is_new = self.set(Arc::new(rules), timeout);
+            self.add_resets_if_needed(is_new);
         }
-        if before.is_none() {
+        if is_first {
             self.remove_interface_filters();
         }
-        self.rules = Some(rules);
     }
 
     /// Repairs and renews the table, and reports what it has dropped. Call it every second.
     pub fn maintain(&mut self, has_addresses: bool, timeout: Duration) {
-        let Some(rules) = self.rules.take() else {
-            if let Err(error) = self.renew_inherited(has_addresses, timeout) {
-                tracing::debug!(%error, "failed to renew the port filter of the previous process, retrying");
-            }
-            return;
+        let Some(rules) = self.keeper.rules(TABLE_SUFFIX).map(|table| Arc::clone(&table.rules))
+        else {
+            return self.renew_inherited(has_addresses, timeout);
         };
-        self.pairs.verify(TABLE_SUFFIX);
-        if self.expires_at < Instant::now() + timeout {
-            self.renew(&rules, lifetime(timeout));
-        }
-        if self.current().is_none() {
-            self.apply(None, &rules, timeout);
-        }
+        let mut is_new = self.set(Arc::clone(&rules), timeout);
+        is_new |= !self.keeper.check().is_empty();
+        self.add_resets_if_needed(is_new);
         let dropped = self.current().map(|table| report::read_counters(table, &rules));
-        let report =
-            PortFilterReport { error: self.error.clone(), dropped: dropped.unwrap_or_default() };
+        let error = self.keeper.error(TABLE_SUFFIX).map(str::to_owned);
+        let report = PortFilterReport { error, dropped: dropped.unwrap_or_default() };
         send_if_changed(&self.report_tx, report);
-        self.rules = Some(rules);
     }
 
     /// Lets the table last for `timeout` if it has anything to filter while no process runs, and removes it otherwise. Source ranges
     /// always count: routes and direct server return may outlast the process.
     pub fn shut_down(mut self, has_addresses: bool, timeout: Duration) {
-        if let Some(rules) = self.rules.take() {
-            return self.renew(&rules, timeout);
+        if let Some(rules) = self.rules() {
+            let Some(table) = self.current() else { return };
+            let mut renewals = Batch::packed(changes::renewals(table.name(), rules, timeout));
+            if let Err(error) = renewals.try_for_each(|batch| table.change(&batch)) {
+                tracing::warn!(error = %io::Error::from(error), "failed to renew the port filter");
+            }
+            return;
         }
         if has_addresses {
             return;
@@ -118,56 +145,27 @@ impl PortFilter {
         let has_ranges = |table: &NftablesTable| {
             RESTRICTED_SETS.iter().any(|set| table.has_elements(set).unwrap_or(false))
         };
-        if !self.pairs.outdated().iter().any(has_ranges) {
-            self.pairs.remove_all(TABLE_SUFFIX);
+        if !self.keeper.inherited().any(has_ranges) {
+            self.keeper.remove(TABLE_SUFFIX);
         }
     }
 
     fn current(&self) -> Option<&NftablesTable> {
-        self.pairs.current(TABLE_SUFFIX, TableFamily::Inet)
+        self.keeper.table(TABLE_SUFFIX, TableFamily::Inet)
     }
 
-    /// Changes the current table, which has the rules `before`, or installs a new one.
-    fn apply(&mut self, before: Option<&FilterRules>, rules: &FilterRules, timeout: Duration) {
-        if rules.is_empty() || !kernel_features::has_port_filter() {
-            self.error = None;
-            return self.pairs.remove_all(TABLE_SUFFIX);
-        }
-        let mut is_changed = false;
-        // The timeout shrinks with the number of addresses, so new ones may expire before the others.
-        self.expires_at = self.expires_at.min(Instant::now() + lifetime(timeout));
-        if let (Some(table), Some(before)) = (self.current(), before) {
-            let steps = changes::steps(table.name(), before, rules, lifetime(timeout));
-            is_changed = Batch::packed(steps).all(|batch| table.change(&batch).is_ok());
-        }
-        if !is_changed && let Err(error) = self.install(rules, lifetime(timeout)) {
-            if self.error.replace(error.to_string()).is_none() {
-                tracing::error!(%error, "failed to install the port filter, retrying");
-            }
+    /// Returns whether that has installed a new table.
+    fn set(&mut self, rules: Arc<FilterRules>, timeout: Duration) -> bool {
+        let table = FilterTable { rules, dsr_port: self.dsr_port, lifetime: lifetime(timeout) };
+        self.keeper.set(TABLE_SUFFIX, &table)
+    }
+
+    /// The chain has a transaction of its own, because the filter works without it.
+    fn add_resets_if_needed(&mut self, is_table_new: bool) {
+        self.has_tried_resets &= !is_table_new;
+        if self.has_tried_resets || !self.rules().is_some_and(FilterRules::needs_resets) {
             return;
         }
-        self.error = None;
-        if rules.needs_resets() && !self.has_tried_resets {
-            self.add_resets();
-        }
-    }
-
-    /// Fills a new table while the former one still filters.
-    fn install(&mut self, rules: &FilterRules, lifetime: Duration) -> io::Result<()> {
-        let spare = self.pairs.spare(TABLE_SUFFIX, TableFamily::Inet)?;
-        let (name, empty) = (spare.name().clone(), FilterRules::default());
-        let has_counters = kernel_features::has(KernelFeature::DropCounters);
-        self.expires_at = Instant::now() + lifetime;
-        self.has_tried_resets = false;
-        self.pairs.install(spare, || {
-            let create = std::iter::once(table::create_batch(&name, self.dsr_port, has_counters));
-            Batch::packed(create.chain(changes::steps(&name, &empty, rules, lifetime)))
-        })?;
-        self.pairs.remove_outdated(TABLE_SUFFIX, TableFamily::Inet);
-        Ok(())
-    }
-
-    fn add_resets(&mut self) {
         self.has_tried_resets = true;
         let Some(table) = self.current() else { return };
         let has_counters = kernel_features::has(KernelFeature::DropCounters);
@@ -177,33 +175,15 @@ impl PortFilter {
         }
     }
 
-    /// Lets all addresses of the current table last for `lifetime`. If that fails, the table is installed anew.
-    fn renew(&mut self, rules: &FilterRules, lifetime: Duration) {
-        let Some(table) = self.current() else { return };
-        let expires_at = Instant::now() + lifetime;
-        let steps = changes::renewals(table.name(), rules, lifetime);
-        let result = Batch::packed(steps).try_for_each(|batch| table.change(&batch));
-        match result {
-            Ok(()) => self.expires_at = expires_at,
-            Err(error) => {
-                tracing::warn!(error = %io::Error::from(error), "failed to renew the port filter");
-                self.pairs.retire(TABLE_SUFFIX, TableFamily::Inet);
-            }
-        }
-    }
-
     /// Keeps the tables of the previous process from expiring, since its addresses and routes may be kept without the API server.
-    fn renew_inherited(&mut self, has_addresses: bool, timeout: Duration) -> io::Result<()> {
-        for table in self.pairs.outdated() {
-            renew_sets(table, RESTRICTED_SETS, timeout)?;
-        }
+    fn renew_inherited(&mut self, has_addresses: bool, timeout: Duration) {
+        self.keeper.renew_inherited(RESTRICTED_SETS, lifetime(timeout));
         if has_addresses {
-            let on_interfaces = self.interface_filters.find(TableFamily::Netdev)?;
-            for table in self.pairs.outdated().iter().chain(&on_interfaces) {
-                renew_sets(table, GUARDED_SETS, timeout)?;
+            self.keeper.renew_inherited(GUARDED_SETS, lifetime(timeout));
+            for table in self.interface_filters.find(TableFamily::Netdev).unwrap_or_default() {
+                renew_sets(&table, GUARDED_SETS, lifetime(timeout));
             }
         }
-        Ok(())
     }
 
     /// The socket stays open, because closing it would hold up the first takeover.
@@ -219,11 +199,4 @@ impl PortFilter {
 /// Returns the lifetime of addresses that must not expire within `timeout` at any time. They are renewed when a third of it is over.
 fn lifetime(timeout: Duration) -> Duration {
     timeout + timeout / 2
-}
-
-fn renew_sets(table: &NftablesTable, sets: [&str; 2], timeout: Duration) -> io::Result<()> {
-    for set in sets {
-        table.renew_set_if_expiring(set, timeout, lifetime(timeout))?;
-    }
-    Ok(())
 }

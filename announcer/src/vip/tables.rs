@@ -12,6 +12,7 @@ use crate::forwarding::ForwardingTables;
 use crate::heartbeat::Heartbeat;
 use crate::kernel_features;
 use crate::port_filter::PortFilter;
+use crate::table_keeper::CHECK_INTERVAL;
 use announcer_core::fence::WantedFences;
 use announcer_core::kernel_features::KernelFeature;
 use announcer_core::model::interface::InterfaceName;
@@ -28,9 +29,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 use types::address::Vip;
-
-/// How often tables are checked, and failed changes retried.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What the VIP thread needs in the kernel.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
