@@ -192,23 +192,7 @@ impl NftablesTable {
         default_if_not_found(self.read_set_addresses(set).map(Some))
     }
 
-    /// Lets the addresses that `set` has now last for `lifetime`, also in an inherited table. Returns false if there is no such set.
-    pub(crate) fn renew_set_addresses(
-        &self,
-        set: &str,
-        lifetime: Duration,
-    ) -> Result<bool, NetfilterError> {
-        let Some(addresses) = self.read_set_addresses_if_present(set)? else {
-            return Ok(false);
-        };
-        for chunk in addresses.chunks(MAX_RENEWALS_PER_BATCH) {
-            let batch = Batch::new(self.family, self.name.table());
-            self.change(&batch.renew_addresses(set, chunk, lifetime))?;
-        }
-        Ok(true)
-    }
-
-    /// The same if they expire `within` that time.
+    /// Lets the addresses that `set` has now last for `lifetime`, if they expire `within` that time.
     pub(crate) fn renew_set_if_expiring(
         &self,
         set: &str,
@@ -217,8 +201,12 @@ impl NftablesTable {
     ) -> Result<(), NetfilterError> {
         // It is zero if the set is empty, or does not expire.
         let remaining = self.read_set_expiry(set)?;
-        if !remaining.is_zero() && remaining < within {
-            self.renew_set_addresses(set, lifetime)?;
+        if remaining.is_zero() || remaining >= within {
+            return Ok(());
+        }
+        for chunk in self.read_set_addresses(set)?.chunks(MAX_RENEWALS_PER_BATCH) {
+            let batch = Batch::new(self.family, self.name.table());
+            self.change(&batch.renew_addresses(set, chunk, lifetime))?;
         }
         Ok(())
     }

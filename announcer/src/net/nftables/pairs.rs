@@ -1,4 +1,4 @@
-//! Tables that are replaced while packets pass them: those of forwarding, direct server return, egress, the port filter and others.
+//! Tables that are replaced while packets pass them: the names and handles behind `table_keeper`.
 //!
 //! Each has two names, A and B. The new table is filled under the spare name while the old one still works, and then the old one is
 //! removed. If one transaction did both, a packet could pass the new chain before it has rules, and the old one after it has lost them.
@@ -119,18 +119,12 @@ impl TablePairs {
         self.outdated.extend(retired);
     }
 
-    /// Retires the current tables of `interface` that another program has flushed, removed or replaced. Returns whether all are intact.
-    pub(crate) fn verify(&mut self, interface: &str) -> bool {
-        let mut all_intact = true;
-        for table in std::mem::take(&mut self.current) {
-            if table.name.interface() == interface && !table.verify(self.purpose) {
-                all_intact = false;
-                self.outdated.push(table);
-            } else {
-                self.current.push(table);
-            }
-        }
-        all_intact
+    /// Retires the current tables of `interface` that another program has flushed, removed or replaced.
+    pub(crate) fn verify(&mut self, interface: &str) {
+        let is_damaged = |table: &mut NftablesTable| {
+            table.name.interface() == interface && !table.verify(self.purpose)
+        };
+        self.outdated.extend(self.current.extract_if(.., is_damaged));
     }
 
     /// Removes the outdated tables of a pair from the kernel.
