@@ -4,6 +4,7 @@
 
 mod busy_nftables;
 mod firewalls;
+mod flushed_ruleset;
 mod kine;
 mod network_managers;
 mod older_kernels;

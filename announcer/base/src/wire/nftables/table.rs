@@ -43,7 +43,7 @@ impl TableFamily {
 }
 
 /// Purpose of a table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::VariantArray)]
 pub enum TableKind {
     /// Built by `announcer_core::fence::table`.
     Fence,

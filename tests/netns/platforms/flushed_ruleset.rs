@@ -1,0 +1,123 @@
+//! A firewall that is reloaded runs `nft flush ruleset`. Every table of ours has to come back, with all its rules.
+
+use super::shell;
+use crate::dhcp::fixture::{IPV4, annotated, expose, leased};
+use crate::lost_nodes::fixture::{Lab, addresses_of, ready};
+use crate::pool_networks::{CLIENT_SETUP, POOL, VIPS};
+use crate::standalone::fixture::Single;
+use announcer_core::wire::nftables::{TableKind, TableName};
+use anyhow::{Result, ensure};
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+use strum::VariantArray;
+use tests::dhcp_servers::DhcpServer;
+use tests::e2e_hosts::ipv4;
+use tests::l2_cluster::objects::NAMESPACE;
+use tests::lan::Lan;
+use tests::lost_nodes::await_all_answering;
+use tests::peers::backends::serve;
+use tests::wait::{self, LATER};
+
+const LIMIT: Duration = Duration::from_secs(2);
+/// A renewal may mend one flush in time, but not several in a row.
+const FLUSHES: usize = 3;
+/// Prints the tables of kube-vip, with their chains and rules. Sets are left out, because their elements count down.
+const SHOW: &str = r"nft --stateless --terse list ruleset |
+    awk '/^table/ { is_ours = /kube-vip/; table = $0 } is_ours && !/^\t\t(elements|\t)/ { print table, $0 }'";
+
+/// The two tables of a pair stand for each other.
+fn without_turn(text: &str) -> String {
+    text.replace(".b-", ".a-")
+}
+
+fn prefix(kind: TableKind) -> Result<String> {
+    let name = TableName::new(kind, "INSTANCE", "all")?;
+    Ok(without_turn(name.table()).replace("INSTANCE/all", ""))
+}
+
+/// Returns the lines of our tables on n1, in whichever order those were installed.
+async fn rules(lan: &Lan) -> Result<BTreeSet<String>> {
+    Ok(without_turn(&shell(lan, "n1", SHOW).await?).lines().map(str::to_owned).collect())
+}
+
+/// Waits until n1 has tables of all `kinds`, and flushes them several times.
+async fn flush_and_await_tables(lan: &Lan, kinds: &[TableKind]) -> Result<()> {
+    let before = wait::answer("all tables", LATER, || async {
+        let (first, second) = (rules(lan).await?, rules(lan).await?);
+        ensure!(first == second, "they still change");
+        for kind in kinds {
+            let prefix = prefix(*kind)?;
+            ensure!(first.iter().any(|line| line.contains(&prefix)), "there is no {prefix}");
+        }
+        Ok(first)
+    })
+    .await?;
+    for _ in 0..FLUSHES {
+        shell(lan, "n1", "nft flush ruleset").await?;
+        let flushed_at = Instant::now();
+        loop {
+            // Taken first, so that a slow nft fails nothing.
+            let is_late = flushed_at.elapsed() > LIMIT;
+            let missing = Vec::from_iter(before.difference(&rules(lan).await?).cloned());
+            if missing.is_empty() {
+                break;
+            }
+            ensure!(!is_late, "still missing after {LIMIT:?}: {missing:#?}");
+            tokio::time::sleep(LIMIT / 20).await;
+        }
+    }
+    Ok(())
+}
+
+/// Gives n1 a Service for each feature that has a table, and a node that is lost.
+async fn flush_tables_of_services(kinds: &[TableKind]) -> Result<()> {
+    let lab = Lab::start(&["a1", "a2", "a3"], &[]).await?;
+    lab.segment.connect("n1", "client").await?;
+    let segment = &lab.segment;
+    shell(segment, "client", CLIENT_SETUP).await?;
+    let _dhcp = DhcpServer::dnsmasq(segment, 150..=160, "--no-ping").await?;
+    let pools = json!({
+        "pool-dmz": POOL,
+        "pool-routed": "{addresses: 192.0.2.0/28, announce: bgp}",
+        "peer-router": "{address: 198.18.0.1, as: 65000, local-as: 65001}",
+    });
+    segment.api.set_pools(&pools).await?;
+    segment.create_pod_object(NAMESPACE, "a1", "n1", &addresses_of("a1")?).await?;
+    let mut dsr = annotated(&[("dsr", "true")]);
+    dsr["spec"] = json!({"externalTrafficPolicy": "Local"});
+    for (name, address, change, pods) in [
+        ("web", ipv4(100), json!({}), &["a1", "a2", "a3"][..]),
+        ("dsr", ipv4(101), dsr, &["a1"]),
+        ("egress", ipv4(102), annotated(&[("egress", "true")]), &["a1"]),
+        ("dmz", VIPS[0].parse()?, json!({}), &["a1"]),
+        ("routed", "192.0.2.7".parse()?, json!({}), &["a1"]),
+    ] {
+        lab.set_endpoints(NAMESPACE, name, &ready(pods)).await?;
+        segment.create_service(name, &[address], &change).await?;
+    }
+    leased(&expose(segment, "leased", IPV4, &[]).await?, 1).await?;
+    await_all_answering(segment, "n1").await?;
+    let _loss = segment.detach("n3").await?;
+    flush_and_await_tables(segment, kinds).await
+}
+
+/// Gives n1 a load balancer on the port of a local server.
+async fn flush_tables_of_load_balancer(kinds: &[TableKind]) -> Result<()> {
+    let mut single = Single::backends().await?;
+    let _local = serve(&single.peers.lan, "n1", 80, "local").await?;
+    single.start_balancer("backends: [{address: 198.18.0.11, port: 80}]").await?;
+    single.peers.logs("n1", &["took over VIPs"]).await?;
+    flush_and_await_tables(&single.peers.lan, kinds).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_table_is_back_within_two_seconds() -> Result<()> {
+    let of_balancer = [TableKind::Redirect, TableKind::ConnectionCounters];
+    // No running process keeps these: one is of a shutdown, and the other of 0.8.0.
+    let not_kept = [TableKind::ShutdownResets, TableKind::InterfaceFilter];
+    let mut of_services = TableKind::VARIANTS.to_vec();
+    of_services.retain(|kind| !of_balancer.contains(kind) && !not_kept.contains(kind));
+    flush_tables_of_services(&of_services).await?;
+    flush_tables_of_load_balancer(&of_balancer).await
+}
