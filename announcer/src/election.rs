@@ -14,16 +14,17 @@ pub mod interface_election;
 pub mod metrics;
 pub mod observer;
 pub mod socket;
+mod waiter;
 
 use crate::context::{Context, InterfaceEvent};
 use crate::daemon::Daemon;
-use crate::election::forwarder::ForwarderDriver;
+use crate::election::forwarder::{ForwarderDriver, ForwarderInputs};
 use crate::election::frame_codec::HelloCodec;
 use crate::election::interface_election::InterfaceElection;
 use crate::election::metrics::HelloMetrics;
+use crate::election::waiter::{Waiter, Wakeup};
 use crate::forwarding::ForwarderChannels;
 use crate::heartbeat::Heartbeat;
-use crate::timer::OneShotTimer;
 use crate::vip::InheritedState;
 use announcer_core::election::address_ownership::UnownedGroups;
 use announcer_core::election::frame::{HelloKey, check_sender};
@@ -39,8 +40,11 @@ use announcer_core::model::recorded_owners::RecordedOwners;
 use announcer_core::model::vip_groups::OwnershipByInterface;
 use anyhow::Context as _;
 use shared::clock::Clock;
-use shared::tasks::{ThreadEnd, send_if_changed, spawn_thread};
+use shared::tasks::{ThreadEnd, send_if_changed, spawn_thread_without_runtime};
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::os::fd::AsFd;
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -209,9 +213,14 @@ pub fn start_thread(
     check_sender(&config.sender)
         .context("cannot send hellos with this node name and instance name")?;
     let (requests_tx, requests_rx) = mpsc::channel(REQUEST_QUEUE);
+    let waiter = Waiter::new(config.clock).context("cannot create the timer for hellos")?;
+    let run = move || {
+        if let Err(error) = HelloThread::new(config, outputs).run(&waiter, inputs, requests_rx) {
+            tracing::error!(%error, "cannot wait for hellos, stopping");
+        }
+    };
     let ended_rx =
-        spawn_thread("segment", || HelloThread::new(config, outputs).run(inputs, requests_rx))
-            .context("cannot start the hello thread")?;
+        spawn_thread_without_runtime("segment", run).context("cannot start the hello thread")?;
     Ok((ended_rx, requests_tx))
 }
 
@@ -226,6 +235,32 @@ const MAX_BATCH_PAUSE: Duration = Duration::from_millis(25);
 /// A timer that expires later than this counts as late.
 const LATE_AFTER: Duration = Duration::from_millis(10);
 
+/// What another thread has sent.
+enum Message {
+    End,
+    Interfaces,
+    Installed,
+    Leases,
+    Request(ElectionRequest),
+    Forwarding,
+}
+
+async fn next_message(
+    inputs: &mut HelloThreadInputs,
+    requests: &mut mpsc::Receiver<ElectionRequest>,
+    forwarding: &mut ForwarderInputs,
+) -> Message {
+    tokio::select! {
+        biased;
+        Ok(()) = inputs.shutdown_rx.changed() => Message::End,
+        changed = inputs.interfaces_rx.changed() => changed.map_or(Message::End, |()| Message::Interfaces),
+        changed = inputs.installed_rx.changed() => changed.map_or(Message::End, |()| Message::Installed),
+        Ok(()) = inputs.lease_view_rx.changed() => Message::Leases,
+        Some(request) = requests.recv() => Message::Request(request),
+        () = forwarding.next() => Message::Forwarding,
+    }
+}
+
 /// The hello thread: waits for frames, inputs and timeouts, and runs the election of each interface. Nothing else runs
 /// on it, because it must not be late.
 pub(crate) struct HelloThread {
@@ -237,6 +272,8 @@ pub(crate) struct HelloThread {
     published: BTreeMap<InterfaceName, u64>,
     /// What was heard on each interface when that was published last.
     published_heard: Vec<Arc<HeardMembers>>,
+    /// When the next timeout is due, as of the last pass.
+    wake_at: Time,
 }
 
 impl HelloThread {
@@ -249,53 +286,55 @@ impl HelloThread {
             outputs,
             published: BTreeMap::new(),
             published_heard: Vec::new(),
+            wake_at: Time::START,
         }
     }
 
     /// Runs until the controller ends.
-    async fn run(
+    fn run(
         mut self,
+        waiter: &Waiter,
         mut inputs: HelloThreadInputs,
         mut requests: mpsc::Receiver<ElectionRequest>,
-    ) {
+    ) -> io::Result<()> {
         inputs.interfaces_rx.mark_changed();
         inputs.lease_view_rx.mark_changed();
-        let mut timer = match OneShotTimer::new(self.config.clock) {
-            Ok(timer) => timer,
-            Err(error) => {
-                return tracing::error!(%error, "cannot create the timer for hellos, stopping");
-            }
-        };
-        let mut forwarding_changes =
-            forwarder::ForwarderInputs::new(self.config.forwarding.as_ref());
+        let mut forwarding = ForwarderInputs::new(self.config.forwarding.as_ref());
         loop {
-            let next_timeout = self.next_timeout();
-            if let Err(error) = timer.set(next_timeout) {
-                return tracing::error!(%error, "cannot set the timer for hellos, stopping");
-            }
-            tokio::select! {
-                biased;
-                Ok(()) = inputs.shutdown_rx.changed() => return,
-                changed = inputs.interfaces_rx.changed() => {
-                    if changed.is_err() {
-                        return;
-                    }
-                    self.update_interfaces(&mut inputs);
-                }
-                changed = inputs.installed_rx.changed() => {
-                    if changed.is_err() {
-                        return;
-                    }
-                    self.update_installed(&mut inputs);
-                }
-                Ok(()) = inputs.lease_view_rx.changed() => self.update_leases(&mut inputs),
-                Some(request) = requests.recv() => self.answer(request),
-                () = forwarding_changes.next() => {}
-                () = self.wait_for_frames() => {}
-                () = timer.expired() => self.count_late_timer(next_timeout),
+            let message = next_message(&mut inputs, &mut requests, &mut forwarding);
+            match self.serve_until(waiter, message)? {
+                Message::End => return Ok(()),
+                Message::Interfaces => self.update_interfaces(&mut inputs),
+                Message::Installed => self.update_installed(&mut inputs),
+                Message::Leases => self.update_leases(&mut inputs),
+                Message::Request(request) => self.answer(request),
+                Message::Forwarding => {}
             }
             self.process_queued();
-            self.let_frames_queue_up();
+        }
+    }
+
+    /// Processes frames and timeouts until there is a `message`.
+    fn serve_until(
+        &mut self,
+        waiter: &Waiter,
+        message: impl Future<Output = Message>,
+    ) -> io::Result<Message> {
+        let mut message = pin!(message);
+        loop {
+            if let Poll::Ready(message) = waiter.poll(message.as_mut()) {
+                return Ok(message);
+            }
+            loop {
+                self.let_frames_queue_up();
+                let sockets = self.interfaces.values().filter_map(InterfaceElection::socket);
+                match waiter.wait(sockets.map(AsFd::as_fd), self.wake_at)? {
+                    Wakeup::Future => break,
+                    Wakeup::Socket => {}
+                    Wakeup::Timeout => self.count_late_timer(),
+                }
+                self.process_queued();
+            }
         }
     }
 
@@ -304,8 +343,7 @@ impl HelloThread {
     fn let_frames_queue_up(&self) {
         let owners: usize = self.interfaces.values().map(InterfaceElection::owner_count).sum();
         if owners >= MIN_OWNERS_FOR_BATCHES {
-            let until_timeout = self.next_timeout().since(self.config.clock.now() + MIN_SLEEP);
-            // A timer of the runtime would not do: the runtime wakes for each frame while it waits.
+            let until_timeout = self.wake_at.since(self.config.clock.now() + MIN_SLEEP);
             std::thread::sleep(
                 until_timeout.min(self.config.hello.interval / 2).min(MAX_BATCH_PAUSE),
             );
@@ -313,26 +351,13 @@ impl HelloThread {
     }
 
     /// Returns when the next timeout is due.
-    fn next_timeout(&self) -> Time {
-        let now = self.config.clock.now();
+    fn next_timeout(&self, now: Time) -> Time {
         let deadlines = self.interfaces.values().filter_map(InterfaceElection::next_timeout);
         deadlines.fold(now + MAX_SLEEP, Time::min).max(now + MIN_SLEEP)
     }
 
-    /// Waits for a frame on any interface; forever if no socket is open.
-    async fn wait_for_frames(&self) {
-        std::future::poll_fn(|context| {
-            let mut sockets = self.interfaces.values().filter_map(InterfaceElection::socket);
-            // All sockets are polled, so that each of them can wake this task.
-            let waiting =
-                sockets.by_ref().filter(|socket| socket.poll_readable(context).is_ready()).count();
-            if waiting > 0 { Poll::Ready(()) } else { Poll::Pending }
-        })
-        .await;
-    }
-
-    fn count_late_timer(&self, next_timeout: Time) {
-        if self.config.clock.now().since(next_timeout) > LATE_AFTER {
+    fn count_late_timer(&self) {
+        if self.config.clock.now().since(self.wake_at) > LATE_AFTER {
             self.config.metrics.late_timers.inc();
         }
     }
@@ -406,9 +431,12 @@ impl HelloThread {
     /// is open when the first address is announced; forwarding rules are published before it, too.
     fn process_queued(&mut self) {
         let Self { config, codec, interfaces, .. } = self;
+        if config.hello.fence_time_rx.has_changed().unwrap_or(false) {
+            let fence_time = *config.hello.fence_time_rx.borrow_and_update();
+            interfaces.values_mut().for_each(|interface| interface.set_fence_time(fence_time));
+        }
         for interface in interfaces.values_mut() {
             let now = config.clock.now();
-            interface.set_fence_time(*config.hello.fence_time_rx.borrow());
             interface.maintain_socket(now, codec, config.clock);
             interface.receive(now, codec, &config.metrics);
         }
@@ -416,18 +444,18 @@ impl HelloThread {
         interfaces.values_mut().for_each(|interface| interface.handle_timeout(now));
         // Before ownership is published: its receivers check the heartbeat.
         if !interfaces.values().any(|interface| interface.is_suspended(now)) {
-            self.config.heartbeat.beat_until(self.next_timeout());
+            self.config.heartbeat.beat_until(self.next_timeout(now));
         }
         let Self { config, codec, interfaces, outputs, .. } = self;
         for (name, interface) in interfaces {
-            for event in interface.execute_outputs(now, codec, &config.metrics) {
+            for event in interface.execute_outputs(now, config.clock, codec, &config.metrics) {
                 config.metrics.count_event(&event);
                 send_event(outputs, InterfaceEvent { interface: name.clone(), event });
             }
         }
-        config.arp_budget.mark_sent(now, config.clock.now());
         self.publish_ownership();
         self.publish_heard_members();
+        self.wake_at = self.next_timeout(self.config.clock.now());
     }
 
     fn publish_heard_members(&mut self) {

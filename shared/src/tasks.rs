@@ -71,11 +71,22 @@ pub fn spawn_thread<F: Future<Output: Send + 'static>>(
     name: &'static str,
     run: impl FnOnce() -> F + Send + 'static,
 ) -> io::Result<ThreadEnd<F::Output>> {
-    let (ended_tx, ended_rx) = oneshot::channel();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    spawn_thread_without_runtime(name, move || runtime.block_on(async { run().await }))
+}
+
+/// The same for a function that needs no runtime.
+///
+/// # Errors
+/// The thread cannot be started.
+pub fn spawn_thread_without_runtime<T: Send + 'static>(
+    name: &'static str,
+    run: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<ThreadEnd<T>> {
+    let (ended_tx, ended_rx) = oneshot::channel();
     std::thread::Builder::new().name(name.to_owned()).spawn(move || {
         // At process exit there may be no receiver any more.
-        let _ = ended_tx.send(runtime.block_on(async { run().await }.instrument(span(name))));
+        let _ = ended_tx.send(span(name).in_scope(run));
     })?;
     Ok(ended_rx)
 }

@@ -9,7 +9,7 @@ use announcer_core::model::interface::InterfaceName;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;
-use types::address::Vip;
+use types::address::{Family, Vip};
 use types::state_machine::{StateMachine, Time};
 
 /// What the kernel reports, and what direct server return asks for.
@@ -61,6 +61,8 @@ pub(super) struct ForwarderDriver {
     revision: Option<u64>,
     /// Time of the latest takeover that the forwarder knows of.
     last_takeover_at: Time,
+    /// The rules that were published last need a table.
+    has_tables: bool,
     outputs: Vec<Output>,
 }
 
@@ -69,6 +71,8 @@ impl ForwarderDriver {
     pub(super) fn new(interface: &InterfaceName, config: &mut HelloThreadConfig) -> Option<Self> {
         let channels = config.forwarding.as_mut()?;
         let inherited = channels.inherited.remove(interface).unwrap_or_default();
+        let mut inputs = ForwarderInputs::new(Some(channels));
+        inputs.requests_rx.mark_changed();
         Some(Self {
             forwarder: Forwarder::new(
                 config.clock.now(),
@@ -80,9 +84,10 @@ impl ForwarderDriver {
             rules_tx: channels.rules_tx.clone(),
             ring_states_tx: channels.rings.states.clone(),
             request: None,
-            inputs: ForwarderInputs::new(Some(channels)),
+            inputs,
             revision: None,
             last_takeover_at: Time::START,
+            has_tables: false,
             outputs: Vec::new(),
         })
     }
@@ -110,6 +115,7 @@ impl ForwarderDriver {
         now: Time,
         election: &mut HelloElection,
     ) -> Vec<election::Output> {
+        let had_request = self.request.is_some();
         self.read_inputs(now, election);
         let given = election.take_given_vips();
         if !given.is_empty() {
@@ -117,6 +123,9 @@ impl ForwarderDriver {
         }
         if self.forwarder.next_timeout().is_some_and(|at| at <= now) {
             self.outputs.extend(self.forwarder.handle_timeout(now));
+            let has_family =
+                |family| self.forwarder.rules().is_some_and(|rules| rules.has_family(family));
+            self.has_tables = has_family(Family::V4) || has_family(Family::V6);
             self.rules_tx.send_if_modified(|published| {
                 self.forwarder.rules().is_some_and(|rules| {
                     published.insert(self.interface.clone(), Arc::clone(rules)).as_ref()
@@ -124,7 +133,9 @@ impl ForwarderDriver {
                 })
             });
         }
-        self.publish_ring_state();
+        if self.request.is_some() || had_request {
+            self.publish_ring_state();
+        }
         let mut probes = Vec::new();
         for output in self.outputs.drain(..) {
             match output {
@@ -161,11 +172,13 @@ impl ForwarderDriver {
     }
 
     fn read_inputs(&mut self, now: Time, election: &HelloElection) {
-        let request = self.inputs.requests_rx.borrow().get(&self.interface).cloned();
-        if request != self.request {
-            self.handle_input(now, Input::RequestChanged(request.clone().unwrap_or_default()));
+        if has_changed(&self.inputs.requests_rx) {
+            let request = self.inputs.requests_rx.borrow_and_update().get(&self.interface).cloned();
+            if request != self.request {
+                self.handle_input(now, Input::RequestChanged(request.clone().unwrap_or_default()));
+            }
+            self.request = request;
         }
-        self.request = request;
         let ownership = election.ownership();
         if ownership.settled
             && self.revision.replace(election.revision()) != Some(election.revision())
@@ -189,13 +202,20 @@ impl ForwarderDriver {
                 .map(|group| group.since)
                 .fold(self.last_takeover_at, Time::max);
         }
-        let table = self.inputs.tables_rx.borrow().get(&self.interface).cloned();
-        if let Some(table) = table {
-            self.handle_input(now, Input::TableChanged(table));
+        // While there are tables, the time of their last reading changes without a notification.
+        if self.has_tables || has_changed(&self.inputs.tables_rx) {
+            let table = self.inputs.tables_rx.borrow_and_update().get(&self.interface).cloned();
+            if let Some(table) = table {
+                self.handle_input(now, Input::TableChanged(table));
+            }
         }
-        if self.inputs.connections_rx.has_changed().unwrap_or(false) {
+        if has_changed(&self.inputs.connections_rx) {
             let connections = Arc::clone(&self.inputs.connections_rx.borrow_and_update());
             self.handle_input(now, Input::ConnectionsCounted(connections));
         }
     }
+}
+
+fn has_changed<T>(receiver: &watch::Receiver<T>) -> bool {
+    receiver.has_changed().unwrap_or(false)
 }

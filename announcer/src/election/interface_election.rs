@@ -319,6 +319,7 @@ impl InterfaceElection {
     pub(super) fn execute_outputs(
         &mut self,
         now: Time,
+        clock: Clock,
         codec: &HelloCodec,
         metrics: &HelloMetrics,
     ) -> Vec<ElectionEvent> {
@@ -327,6 +328,7 @@ impl InterfaceElection {
         if let Some(peers) = &mut self.unicast {
             outputs = peers.add_copies(now, &self.budget, outputs);
         }
+        let has_probes = outputs.iter().any(|output| matches!(output, Output::SendProbe { .. }));
         for mut output in outputs {
             if let (Output::SendHello { hello, to }, Some(driver)) =
                 (&mut output, &mut self.forwarding)
@@ -337,6 +339,9 @@ impl InterfaceElection {
                 Output::Report(event) => events.push(event),
                 output => self.send(now, output, codec, metrics),
             }
+        }
+        if has_probes {
+            self.budget.mark_sent(now, clock.now());
         }
         if let Some(socket) = &mut self.socket
             && let Err(error) = socket.drop_requests(self.request_limit.is_reached(now))

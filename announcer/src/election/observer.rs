@@ -1,4 +1,5 @@
 //! Listens to hellos on an interface, and asks who answers for addresses, without taking part in the election.
+#![allow(unsafe_code, reason = "tokio has to be promised that the descriptor stays the same")]
 
 use crate::election::frame_codec::{
     DecodedFrame, HelloCodec, encode_ping, encode_probe, encode_request,
@@ -17,8 +18,10 @@ use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
 use types::address::{MacAddress, Vip};
 
 /// Time to listen: nodes that own nothing send a hello every second.
@@ -32,9 +35,11 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(600);
 /// The usual hop limit: a router that answers by proxy has to pass the ping on.
 const PING_TTL: u8 = 64;
 
-/// A socket that sends probes, and receives their answers.
+/// A socket that sends probes, and receives their answers. Has to be created inside the runtime that waits for it.
 pub(crate) struct ProbeSocket {
-    socket: HelloSocket,
+    socket: AsyncFd<HelloSocket>,
+    /// Whether the last read stopped before the queue was empty.
+    has_more: bool,
     codec: HelloCodec,
 }
 
@@ -46,12 +51,24 @@ impl ProbeSocket {
     }
 
     fn with_hellos(index: u32, codec: HelloCodec, clock: Clock) -> anyhow::Result<Self> {
-        Ok(Self { socket: HelloSocket::open(index, codec.port, clock)?, codec })
+        let socket = HelloSocket::open(index, codec.port, clock)?;
+        // SAFETY: the socket owns its descriptor, never replaces it, and closes it on drop.
+        let registered = unsafe { AsyncFd::register_with_interest(socket, Interest::READABLE) };
+        let socket = registered.map_err(std::io::Error::from).context("cannot wait for frames")?;
+        Ok(Self { socket, has_more: false, codec })
     }
 
     /// Ready when a frame or an error is queued.
     pub(crate) fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
-        self.socket.poll_readable(context)
+        if self.has_more {
+            return Poll::Ready(());
+        }
+        // Cleared before the socket is read, so that frames which arrive meanwhile are reported again. Without a driver
+        // there is nothing to wait for, and reading returns the error.
+        if let Ok(mut guard) = ready!(self.socket.poll_read_ready(context)) {
+            guard.clear_ready();
+        }
+        Poll::Ready(())
     }
 
     /// Sends a `question` about `vip`, from `mac`.
@@ -70,10 +87,10 @@ impl ProbeSocket {
             Question::Ping { source, to } => {
                 let frame =
                     encode_ping(source, vip.ip(), PING_TTL, to, mac).context(OTHER_FAMILY)?;
-                return Ok(self.socket.send(&frame)?);
+                return Ok(self.socket.get_ref().send(&frame)?);
             }
         };
-        Ok(self.socket.send_neighbor(&frame, permit)?)
+        Ok(self.socket.get_ref().send_neighbor(&frame, permit)?)
     }
 
     /// Returns what the frames since the last call say.
@@ -95,13 +112,14 @@ impl ProbeSocket {
     /// The same, and passes each frame to `on_frame`.
     fn receive(&mut self, mut on_frame: impl FnMut(DecodedFrame)) -> anyhow::Result<Vec<Vip>> {
         let mut answers = Vec::new();
-        self.socket.receive_queued(|_, frame| {
+        let is_empty = self.socket.get_mut().receive_queued(|_, frame| {
             let frame = self.codec.decode(frame);
             if let DecodedFrame::Input(Input::NeighborReceived { ip, .. }) = frame {
                 answers.extend(Vip::new(ip));
             }
             on_frame(frame);
         })?;
+        self.has_more = !is_empty;
         Ok(answers)
     }
 }

@@ -21,8 +21,7 @@ use announcer_core::wire::ethernet::EtherType;
 use shared::clock::Clock;
 use socket2::SockFilter;
 use std::io;
-use std::task::{Context, Poll, ready};
-use tokio::io::unix::AsyncFd;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 use types::state_machine::Time;
 
 /// Frames that are read at a time; a flood must not keep this node from sending hellos.
@@ -31,43 +30,37 @@ const MAX_FRAMES_PER_READ: usize = 4_096;
 /// Kernel index of `lo`, in every network namespace.
 const LOOPBACK_INDEX: u32 = 1;
 
-/// A socket for one interface. Has to be created inside the runtime that waits for it.
+/// A socket for one interface.
 #[derive(Debug)]
 pub(super) struct HelloSocket {
-    socket: AsyncFd<PacketSocket>,
+    socket: PacketSocket,
     index: u32,
     buffer: Vec<u8>,
     rx_clock: RxClock,
-    /// Whether the last read stopped before the queue was empty.
-    has_more: bool,
     port: u16,
     drops_requests: bool,
 }
 
-/// Error when the socket is opened.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum OpenHelloSocketError {
-    #[error(transparent)]
-    Open(#[from] OpenPacketSocketError),
-    #[error("cannot wait for frames")]
-    Wait(#[from] io::Error),
+/// It is readable while a frame or an error is queued.
+impl AsFd for HelloSocket {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.socket.as_fd()
+    }
+}
+
+impl AsRawFd for HelloSocket {
+    fn as_raw_fd(&self) -> RawFd {
+        self.socket.as_raw_fd()
+    }
 }
 
 impl HelloSocket {
     /// Opens a socket that receives hellos to `port`, ARP and NDP on the interface with the kernel's `index`.
-    pub(super) fn open(index: u32, port: u16, clock: Clock) -> Result<Self, OpenHelloSocketError> {
+    pub(super) fn open(index: u32, port: u16, clock: Clock) -> Result<Self, OpenPacketSocketError> {
         let socket = PacketSocket::listen(index, &bpf_program(port), &[MULTICAST_MAC])?;
         let buffer = vec![0; SNAP_LEN as usize];
         let rx_clock = RxClock::new(clock);
-        Ok(Self {
-            socket: socket.into_async_fd()?,
-            index,
-            buffer,
-            rx_clock,
-            has_more: false,
-            port,
-            drops_requests: false,
-        })
+        Ok(Self { socket, index, buffer, rx_clock, port, drops_requests: false })
     }
 
     /// Sets whether the kernel drops the ordinary requests that other hosts send to all.
@@ -75,23 +68,10 @@ impl HelloSocket {
         if drops_requests != self.drops_requests {
             let mut program = if drops_requests { Vec::from(request_filter()) } else { Vec::new() };
             program.extend(bpf_program(self.port));
-            self.socket.get_ref().set_filter(&program)?;
+            self.socket.set_filter(&program)?;
             self.drops_requests = drops_requests;
         }
         Ok(())
-    }
-
-    /// Ready when a frame or an error is queued.
-    pub(super) fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
-        if self.has_more {
-            return Poll::Ready(());
-        }
-        // Cleared before the socket is read, so that frames which arrive meanwhile are reported again. Without a driver
-        // there is nothing to wait for, and reading returns the error.
-        if let Ok(mut guard) = ready!(self.socket.poll_read_ready(context)) {
-            guard.clear_ready();
-        }
-        Poll::Ready(())
     }
 
     /// Passes each queued frame to `on_frame`, with its receive time. Returns whether the queue is empty.
@@ -100,9 +80,8 @@ impl HelloSocket {
         mut on_frame: impl FnMut(Time, &[u8]),
     ) -> Result<bool, ReceiveFrameError> {
         self.rx_clock.begin_batch();
-        self.has_more = false;
         for _ in 0..MAX_FRAMES_PER_READ {
-            let received = match self.socket.get_ref().receive(&mut self.buffer) {
+            let received = match self.socket.receive(&mut self.buffer) {
                 Ok(Some(received)) => received,
                 Ok(None) => {
                     self.rx_clock.end_batch();
@@ -115,7 +94,6 @@ impl HelloSocket {
             let received_at = self.rx_clock.rx_time(received.timestamp);
             on_frame(received_at, self.buffer.get(..received.length).unwrap_or_default());
         }
-        self.has_more = true;
         Ok(false)
     }
 
@@ -124,17 +102,17 @@ impl HelloSocket {
         if !kernel_features::is_known_missing(KernelFeature::EgressHook) {
             return Ok(());
         }
-        self.socket.get_ref().send_on(LOOPBACK_INDEX, &keepalive_frame(boot, self.index))
+        self.socket.send_on(LOOPBACK_INDEX, &keepalive_frame(boot, self.index))
     }
 
     /// Sends one Ethernet frame without blocking.
     pub(super) fn send(&self, frame: &[u8]) -> Result<(), SendFrameError> {
-        self.socket.get_ref().send(frame)
+        self.socket.send(frame)
     }
 
     /// The same for ARP and NDP.
     pub(super) fn send_neighbor(&self, frame: &[u8], permit: Permit) -> Result<(), SendFrameError> {
-        self.socket.get_ref().send_neighbor(frame, permit)
+        self.socket.send_neighbor(frame, permit)
     }
 }
 

@@ -19,7 +19,7 @@ use announcer_core::wire::ethernet::{self, EtherType};
 use announcer_core::wire::ndp;
 use socket2::{Domain, Protocol, SockAddr, SockAddrStorage, SockFilter, Socket, Type};
 use std::io;
-use std::os::fd::{AsRawFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 use std::time::Duration;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
@@ -186,6 +186,12 @@ impl PacketSocket {
     /// The socket that receives, if there is one.
     fn readable_socket(&self) -> &Socket {
         self.receiver.as_ref().unwrap_or(&self.sender)
+    }
+}
+
+impl AsFd for PacketSocket {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.readable_socket().as_fd()
     }
 }
 
