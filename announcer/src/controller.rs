@@ -12,6 +12,7 @@ use crate::controller::warning_reporter::WarningReporter;
 use crate::daemon::Daemon;
 use crate::heartbeat::{Heartbeat, STALL_TIMEOUT};
 use crate::k8s::service_status::StatusPatch;
+use crate::timer::Ticker;
 use announcer_core::election::ElectionEvent;
 use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::hello::GroupId;
@@ -38,7 +39,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{broadcast, oneshot, watch};
-use tokio::time::{MissedTickBehavior, interval};
 use types::address::{MacAddress, Vip};
 use types::kubernetes::{NodeName, ServiceKey};
 use types::log_once::LogOnce;
@@ -117,8 +117,7 @@ impl Controller {
         daemon: &mut Daemon,
         mut stop_rx: oneshot::Receiver<Option<Event>>,
     ) -> anyhow::Result<()> {
-        let mut ticks = interval(HEARTBEAT_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = Ticker::new(self.clock, HEARTBEAT_INTERVAL)?;
         loop {
             self.heartbeat.beat();
             let timeouts = [self.planner.next_timeout(), self.warning_reporter.next_timeout()];
@@ -138,7 +137,7 @@ impl Controller {
                     let _ = reply_tx.send(self.planner.service_report());
                 }
                 () = self.ownership_reporter.flush_due() => {}
-                _ = ticks.tick() => self.update_undone_services(),
+                () = ticks.tick() => self.update_undone_services(),
                 () = sleep_until(next_timeout) => {}
                 cause = &mut stop_rx => {
                     if let Ok(Some(event)) = cause {

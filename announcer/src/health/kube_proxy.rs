@@ -6,6 +6,7 @@ use crate::context::Context;
 use crate::daemon::Daemon;
 use crate::health::reason::ReasonReporter;
 use crate::net::kube_proxy::{HEALTH_PORT, KubeProxy, listens_on_any};
+use crate::timer::Ticker;
 use announcer_core::health::kube_proxy::{ProxyMonitor, is_before_first_sync};
 use announcer_core::model::announcement::Announcement;
 use announcer_core::model::config::Config;
@@ -18,7 +19,6 @@ use shared::tasks::send_if_changed;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep_until};
 use types::kubernetes::NodeHealth;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -71,23 +71,27 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     });
     let checks_rx = daemon.watch_plan_part(|plan, _| plan.features.endpoint_checks.clone());
     daemon.spawn("kube-proxy endpoint checks", endpoints::run(checks_rx, events_tx.clone()));
-    daemon.spawn(
+    daemon.spawn_fallible(
         "kube-proxy watch",
         run(context.kube_proxy.clone(), context.clock, first_plan_rx, events_tx),
     );
 }
 
-/// Checks kube-proxy, and tells the planner of each change; never returns.
+/// Checks kube-proxy, and tells the planner of each change. Fails only if it gets no timer.
 async fn run(
     proxy: KubeProxy,
     clock: Clock,
     mut first_plan_rx: watch::Receiver<Option<FirstPlan>>,
     events_tx: mpsc::Sender<Event>,
-) {
+) -> anyhow::Result<()> {
+    let mut ticks = Ticker::new(clock, CHECK_INTERVAL)?;
     let mut monitor = ProxyMonitor::NEW;
     let mut reasons = ReasonReporter::new(Need::KubeProxy, &events_tx);
     loop {
-        let next_check_at = Instant::now() + CHECK_INTERVAL;
+        tokio::select! {
+            () = ticks.tick() => {}
+            Ok(()) = first_plan_rx.changed() => ticks.reset_after(CHECK_INTERVAL),
+        }
         let before = monitor;
         let first_plan = first_plan_rx.borrow_and_update().clone();
         if let Some(plan) = first_plan.filter(|_| monitor.start != ProxyStart::Over) {
@@ -126,10 +130,6 @@ async fn run(
                 reasons.report(&reason).await;
             }
             report(&events_tx, HealthEvent::KubeProxyHealthChanged(monitor.health)).await;
-        }
-        tokio::select! {
-            () = sleep_until(next_check_at) => {}
-            Ok(()) = first_plan_rx.changed() => {}
         }
     }
 }

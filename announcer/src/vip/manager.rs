@@ -15,6 +15,7 @@ use crate::net::strict_arp::{StrictArpCheck, has_ipvs_without_strict_arp};
 use crate::net::tcp_sockets;
 use crate::port_filter::PortFilter;
 use crate::port_filter::report::PortFilterReport;
+use crate::timer::Ticker;
 use crate::vip::address_order::AddressOrder;
 use crate::vip::conntrack_flush::ConntrackFlusher;
 use crate::vip::gratuitous_arp::{AnnounceMetrics, Announcer};
@@ -52,7 +53,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::error::Elapsed;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, timeout};
 use types::address::Vip;
 use types::log_once::LogOnce;
 
@@ -389,8 +390,7 @@ impl Waiting {
 impl VipManager {
     /// Runs until `shutdown_rx` is true and all our addresses are removed.
     async fn run(mut self, mut shutdown_rx: watch::Receiver<bool>) -> anyhow::Result<()> {
-        let mut tick = interval(ROUND_INTERVAL);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut tick = Ticker::new(self.config.heartbeat.clock(), ROUND_INTERVAL)?;
         let mut next_deadline = None;
         loop {
             self.config.heartbeat.beat();
@@ -400,7 +400,7 @@ impl VipManager {
             if std::mem::take(&mut self.are_tables_new) && self.has_late_fence() {
                 // With a short lifetime an address cannot stay while the process restarts.
                 self.are_renewals_stale = true;
-                tick.reset_immediately();
+                tick.reset_after(Duration::ZERO);
             }
             tokio::select! {
                 event = self.events_rx.recv() => match event {
@@ -420,7 +420,7 @@ impl VipManager {
                 changed = self.flusher.changed() => changed.context("the flush of conntrack entries failed")?,
                 () = sleep_until(next_deadline) => {}
                 () = std::future::ready(()), if self.needs_sync => {}
-                _ = tick.tick() => if !self.renew().await { continue },
+                () = tick.tick() => if !self.renew().await { continue },
                 () = signals::wait_for_shutdown(&mut shutdown_rx), if !self.shutting_down => self.shutting_down = true,
             }
             let started_at = Instant::now();

@@ -13,6 +13,7 @@ use crate::heartbeat::Heartbeat;
 use crate::kernel_features;
 use crate::port_filter::PortFilter;
 use crate::table_keeper::CHECK_INTERVAL;
+use crate::timer::Ticker;
 use announcer_core::fence::WantedFences;
 use announcer_core::kernel_features::KernelFeature;
 use announcer_core::model::interface::InterfaceName;
@@ -27,7 +28,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::{MissedTickBehavior, interval};
 use types::address::Vip;
 
 /// What the VIP thread needs in the kernel.
@@ -96,8 +96,12 @@ impl TableManager {
         mut wanted_rx: watch::Receiver<Arc<WantedTables>>,
         installed_tx: watch::Sender<InstalledTables>,
     ) {
-        let mut tick = interval(CHECK_INTERVAL);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut tick = match Ticker::new(self.election_heartbeat.clock(), CHECK_INTERVAL) {
+            Ok(tick) => tick,
+            Err(error) => {
+                return tracing::error!(%error, "cannot create the timer for nftables, stopping");
+            }
+        };
         let (mut wanted, mut installed) =
             (Arc::new(WantedTables::default()), InstalledTables::default());
         self.port_filter.inherit();
@@ -112,7 +116,7 @@ impl TableManager {
                     self.sync(&latest);
                     wanted = latest;
                 }
-                _ = tick.tick(), if wanted.revision > 0 => self.verify_and_repair(&wanted),
+                () = tick.tick(), if wanted.revision > 0 => self.verify_and_repair(&wanted),
                 Some(()) = OptionFuture::from(self.forwarding.as_mut().map(ForwardingTables::run)) => {}
             }
             if let Some(restarting) = &wanted.restarting {
