@@ -34,12 +34,12 @@ pub const PERIODIC_SPACING: Duration = Duration::from_millis(300);
 /// The same where the user has set their interval.
 const CONFIGURED_PERIODIC_SPACING: Duration = Duration::from_millis(10);
 
-/// Periodic frames are sent at multiples of this duration, so that they wake every host on the segment five times a
-/// second and not once per frame.
-const PERIODIC_BATCH_INTERVAL: Duration = Duration::from_millis(200);
+/// Periodic frames are sent at multiples of this duration, so that they wake every host on the segment once a second and not once
+/// per frame.
+const PERIODIC_BATCH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The same for a configured interval, where it delays an announcement by a hundredth of that at most.
-const LONG_BATCH_INTERVAL: Duration = Duration::from_secs(1);
+/// The same for a configured interval, unless the longer one delays an announcement by a hundredth of that at most.
+const SHORT_BATCH_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Type of frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -330,14 +330,11 @@ impl AnnounceSchedule {
         if head.priority != Priority::Periodic {
             return head.due;
         }
-        let batch_interval = match self.periodic_interval() {
-            interval if self.interval.is_configured && interval >= LONG_BATCH_INTERVAL * 100 => {
-                LONG_BATCH_INTERVAL
-            }
-            // At most one interval, so that no announcement is skipped.
-            interval => PERIODIC_BATCH_INTERVAL.min(interval),
-        };
-        round_up(head.due, batch_interval)
+        let interval = self.periodic_interval();
+        let is_short = self.interval.is_configured && interval < PERIODIC_BATCH_INTERVAL * 100;
+        let batch_interval = if is_short { SHORT_BATCH_INTERVAL } else { PERIODIC_BATCH_INTERVAL };
+        // At most one interval, so that no announcement is skipped.
+        round_up(head.due, batch_interval.min(interval))
     }
 }
 

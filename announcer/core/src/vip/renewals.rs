@@ -11,6 +11,8 @@ use types::state_machine::Time;
 const MIN_RENEWALS: usize = 100;
 /// Number of rounds over which the renewals of long lifetimes are spread that are due together.
 const ROUNDS: u32 = 5;
+/// Addresses that take their turn together, once in as many rounds.
+const EARLY_RENEWALS: usize = (RENEWALS_PER_SECOND * ROUNDS) as usize;
 /// Interval of the rounds.
 pub const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -99,8 +101,11 @@ impl LifetimeTracker {
         let now = now + ROUND_INTERVAL / 2;
         let max_renewals = (self.renewals.len() / ROUNDS as usize).max(MIN_RENEWALS);
         let (mut urgent, mut others) = (Vec::new(), Vec::new());
+        let has_paused = self.has_paused(now);
         for (place, (due_at, address)) in self.by_due_time.iter().enumerate() {
-            if *due_at > now && place >= RENEWALS_PER_SECOND as usize {
+            // Early renewals cost least in a batch, and beside others that are made anyway.
+            let is_turn = has_paused || !others.is_empty();
+            if *due_at > now && (!is_turn || place >= EARLY_RENEWALS) {
                 break;
             }
             let Some(Renewal { last, interval }) = self.renewals.get(address) else { continue };
@@ -113,6 +118,13 @@ impl LifetimeTracker {
             }
         }
         urgent.into_iter().chain(others).map(|address| InterfaceAddress::clone(address)).collect()
+    }
+
+    /// Returns whether the address that is due last was renewed [`ROUNDS`] rounds ago or earlier.
+    fn has_paused(&self, now: Time) -> bool {
+        let newest =
+            self.by_due_time.last().and_then(|(_, address)| self.renewals.get(address)?.last);
+        newest.is_none_or(|(at, _)| now.since(at) >= ROUND_INTERVAL * ROUNDS)
     }
 
     fn insert(&mut self, address: InterfaceAddress, renewal: Renewal) {
@@ -219,15 +231,16 @@ mod tests {
     }
 
     #[test]
-    fn ten_thousand_addresses_take_ten_renewals_a_second_and_none_expires() {
+    fn ten_thousand_addresses_take_fifty_renewals_every_five_seconds_and_none_expires() {
         let (mut tracker, lifetime) = (LifetimeTracker::default(), Lifetime::long(10_000));
         let mut renewed_at: BTreeMap<_, _> =
             (0..10_000).map(|number| (address(number), 0)).collect();
         renewed_at.keys().for_each(|address| tracker.mark_renewed(address, at(0), lifetime));
-        let mut busy_rounds = Vec::new();
+        let (mut busy_rounds, mut used_rounds) = (Vec::new(), 0);
         for second in 1..=4_000 {
             let due = tracker.due_renewals(at(second));
-            busy_rounds.extend((due.len() > 10).then_some(due.len()));
+            busy_rounds.extend((due.len() > 50).then_some(due.len()));
+            used_rounds += u32::from(!due.is_empty());
             for address in due {
                 tracker.mark_renewed(&address, at(second), lifetime);
                 let last = renewed_at.insert(address, second).unwrap();
@@ -235,6 +248,7 @@ mod tests {
             }
         }
         assert!(renewed_at.values().all(|last| *last >= 3_000));
+        assert!(used_rounds <= 4_000 / 5, "{used_rounds}");
         // The turns of the first 20 s are made up for once in each interval.
         assert!(
             busy_rounds.len() <= 4 && busy_rounds.iter().all(|due| *due <= 200),
