@@ -126,8 +126,11 @@ const IPV6: FamilyParts = FamilyParts {
 pub const FAMILIES: [&FamilyParts; 2] = [&IPV4, &IPV6];
 
 /// A set to which the first dropped packet adds its address. Unlike named counters, it costs a takeover nothing.
+///
+/// It names no size, so the kernel's limit of 65,535 applies. For a size the kernel makes that many buckets at once, and goes through all
+/// of them at each reading and each collection of garbage.
 const fn counter_set(name: &'static str, id: u32, key: KeyType) -> Set<'static> {
-    Set { name, id, key, lifetime: ElementLifetime::SharedTimeout { size: 65_535 } }
+    Set { name, id, key, lifetime: ElementLifetime::SharedTimeout { size: 0 } }
 }
 
 impl FamilyParts {

@@ -69,7 +69,7 @@ impl<'a> Set<'a> {
 pub enum ElementLifetime {
     /// Rules add elements, which all have the same lifetime; at most `size`.
     SharedTimeout {
-        /// Most elements at a time.
+        /// Most elements at a time; 0 leaves that to the kernel.
         size: u32,
     },
     /// Batches add elements, each with a lifetime of its own.
