@@ -130,7 +130,7 @@ impl Driver {
 
     async fn run(mut self, mut tables: EgressTables) {
         let reconciler = Reconciler::new(self.config.node.clone(), tables.inherited_pods());
-        let mut connections = Connections::new(reconciler);
+        let mut connections = Connections::new(reconciler, self.clock);
         let mut facts = Facts::default();
         let mut translator = None;
         loop {
@@ -188,6 +188,7 @@ impl Driver {
         };
         // The tables come first, or the next packet of a deleted entry would get the old source again.
         facts.install_error = tables.sync(rules);
+        connections.note_new_connections(tables.take_new_connections());
         connections.reconcile(rules, facts, || tables.check_if_due());
         let counted = translator.update(self.clock.now(), facts);
         self.publish(&counted, facts);
@@ -195,7 +196,8 @@ impl Driver {
         if counted.rules != outcome.rules {
             return Some(Instant::now());
         }
-        tables.next_timeout().into_iter().chain(connections.next_timeout()).min()
+        let pass_at = connections.next_timeout().map(|time| self.clock.instant(time).into_std());
+        tables.next_timeout().into_iter().chain(pass_at).min()
     }
 
     fn publish(&self, outcome: &Outcome, facts: &Facts) {

@@ -12,6 +12,7 @@
 pub mod connections;
 pub mod networks;
 pub mod options;
+pub mod pass_schedule;
 pub mod plan;
 pub mod planning;
 pub mod pods;

@@ -94,7 +94,9 @@ impl KernelFeature {
             Self::RouteTypes => {
                 Substitute("the rules of a load balancer follow its VIP a moment after a takeover")
             }
-            Self::Counters => Cost("a firewall that blocks a load balancer is not noticed"),
+            Self::Counters => Cost(
+                "a firewall that blocks a load balancer is not noticed, and idle pods with egress cost more CPU time",
+            ),
         }
     }
 

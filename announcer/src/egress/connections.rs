@@ -2,16 +2,19 @@
 
 use crate::net::conntrack::{Conntrack, DELETE_BATCH_SIZE};
 use announcer_core::egress::Facts;
+use announcer_core::egress::pass_schedule::{FinishedPass, PassSchedule};
+use announcer_core::egress::plan::EgressPlan;
 use announcer_core::egress::reconcile::Reconciler;
 use announcer_core::egress::rules::EgressRules;
 use announcer_core::wire::conntrack::ConntrackEntry;
 use announcer_core::wire::conntrack_scan::ConntrackScan;
+use nix::time::ClockId;
+use shared::clock::Clock;
 use std::io;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
-use types::address::Vip;
+use types::state_machine::Time;
 
-/// Time between two passes.
-const PASS_INTERVAL: Duration = Duration::from_secs(5);
 /// Time limit for reading the table. It is long because a dump cannot be resumed: on a busy node a short one would never end.
 const DUMP_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -20,23 +23,30 @@ pub(super) struct Connections {
     reconciler: Reconciler,
     /// It stays open, because closing waits for the kernel.
     conntrack: Conntrack,
-    /// The addresses of the last pass.
-    vips: Vec<Vip>,
-    pass_at: Instant,
+    clock: Clock,
+    /// That of the last call.
+    plan: Arc<EgressPlan>,
+    schedule: PassSchedule,
 }
 
 impl Connections {
-    pub(super) fn new(reconciler: Reconciler) -> Self {
+    pub(super) fn new(reconciler: Reconciler, clock: Clock) -> Self {
         Self {
             reconciler,
             conntrack: Conntrack::default(),
-            vips: Vec::new(),
-            pass_at: Instant::now(),
+            clock,
+            plan: Arc::default(),
+            schedule: PassSchedule::default(),
         }
     }
 
-    pub(super) fn next_timeout(&self) -> Option<Instant> {
-        if self.reconciler.families().is_empty() { None } else { Some(self.pass_at) }
+    pub(super) fn next_timeout(&self) -> Option<Time> {
+        (!self.reconciler.families().is_empty()).then(|| self.schedule.next_pass_at())
+    }
+
+    /// `None` stands for any number.
+    pub(super) fn note_new_connections(&mut self, count: Option<u64>) {
+        self.schedule.note_new_connections(count.unwrap_or(u64::MAX));
     }
 
     /// Makes a pass if one is due, and puts its results into `facts`. That can take seconds, so it calls `meanwhile` often.
@@ -44,24 +54,35 @@ impl Connections {
         &mut self,
         rules: &EgressRules,
         facts: &mut Facts,
-        mut meanwhile: impl FnMut(),
+        meanwhile: impl FnMut(),
     ) {
         let have_rules_changed = self.reconciler.set_rules(rules);
-        let have_vips_changed = facts.plan.addresses.keys().ne(&self.vips);
-        if !have_rules_changed && !have_vips_changed && Instant::now() < self.pass_at {
-            return;
+        let before = std::mem::replace(&mut self.plan, Arc::clone(&facts.plan));
+        if have_rules_changed || before.addresses.keys().ne(facts.plan.addresses.keys()) {
+            self.schedule.request_pass();
+        } else if !Arc::ptr_eq(&before, &facts.plan) {
+            self.schedule.note_change();
         }
-        self.vips = facts.plan.addresses.keys().copied().collect();
-        let started_at = Instant::now();
+        if self.clock.now() >= self.schedule.next_pass_at() {
+            self.make_pass(facts, meanwhile);
+        }
+    }
+
+    fn make_pass(&mut self, facts: &mut Facts, mut meanwhile: impl FnMut()) {
+        let (started_at, processor_time_before) = (self.clock.now(), processor_time());
         let mut pass = self.reconciler.begin_pass(facts);
         let scan = ConntrackScan::of_families(self.reconciler.families());
-        let mut result = self.conntrack.read(scan, started_at + DUMP_TIMEOUT, |entry| {
+        let mut result = self.conntrack.read(scan, Instant::now() + DUMP_TIMEOUT, |entry| {
             pass.add(entry);
             meanwhile();
         });
-        // Reading a huge table takes at most half of the time.
-        self.pass_at = started_at + PASS_INTERVAL.max(started_at.elapsed() * 2);
         let found = pass.finish();
+        self.schedule.finish_pass(FinishedPass {
+            started_at,
+            ended_at: self.clock.now(),
+            processor_time: processor_time().saturating_sub(processor_time_before),
+            has_news: result.is_err() || !found.outdated.is_empty() || found.usage != facts.usage,
+        });
         facts.usage = found.usage;
         if result.is_err() {
             // By an incomplete count, blocks that are in use would go to other nodes.
@@ -72,7 +93,7 @@ impl Connections {
             let deleted = delete(&mut self.conntrack, &found.outdated, &mut meanwhile);
             result = result.and(deleted);
             if result.is_ok() && found.has_more {
-                self.pass_at = Instant::now();
+                self.schedule.request_pass();
             } else if result.is_ok() {
                 self.reconciler.forget_former_pods();
             }
@@ -84,6 +105,11 @@ impl Connections {
         }
         facts.conntrack_error = result.err().map(|error| error.to_string());
     }
+}
+
+/// Returns that of this thread, in which the kernel also lists the entries.
+fn processor_time() -> Duration {
+    ClockId::CLOCK_THREAD_CPUTIME_ID.now().map(Duration::from).unwrap_or_default()
 }
 
 fn delete(

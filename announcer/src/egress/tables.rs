@@ -1,9 +1,11 @@
 //! Keeps the egress tables in the kernel.
 
+use crate::kernel_features;
 use crate::net::nftables::{NftablesTable, remove_table};
-use crate::table_keeper::{CHECK_INTERVAL, OnRefusal, TableKeeper, TableRules};
+use crate::table_keeper::{CHECK_INTERVAL, Installation, OnRefusal, TableKeeper, TableRules};
 use announcer_core::egress::rules::EgressRules;
-use announcer_core::egress::table::{TABLE_SUFFIX, install_batches, pod_set};
+use announcer_core::egress::table::{CONNECTIONS_COUNTER, TABLE_SUFFIX, install_batches, pod_set};
+use announcer_core::kernel_features::KernelFeature;
 use announcer_core::model::hello::Sender;
 use announcer_core::wire::nftables::{Batch, TableFamily, TableKind, TableName};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +32,8 @@ impl TableRules for EgressRules {
     }
 
     fn install_batches(&self, name: &TableName, family: TableFamily) -> Vec<Batch> {
-        let batches = |family| install_batches(name, family, self, TABLE_LIFETIME);
+        let has_counter = kernel_features::has(KernelFeature::Counters);
+        let batches = |family| install_batches(name, family, self, TABLE_LIFETIME, has_counter);
         family.address_family().map(batches).unwrap_or_default()
     }
 }
@@ -38,6 +41,8 @@ impl TableRules for EgressRules {
 /// Owner of the egress tables of this instance.
 pub(super) struct EgressTables {
     keeper: TableKeeper<EgressRules>,
+    /// As of the last check; `None` if some were not counted.
+    new_connections: Option<u64>,
 }
 
 impl EgressTables {
@@ -47,7 +52,7 @@ impl EgressTables {
         if removes_original {
             remove_original_tables(sender.instance_name());
         }
-        Self { keeper }
+        Self { keeper, new_connections: Some(0) }
     }
 
     pub(super) fn has_inherited(&self) -> bool {
@@ -71,7 +76,23 @@ impl EgressTables {
     }
 
     pub(super) fn check_if_due(&mut self) {
-        self.keeper.check_if_due();
+        if !self.keeper.is_check_due() {
+            return;
+        }
+        self.keeper.verify();
+        for table in self.keeper.tables_mut(TABLE_SUFFIX) {
+            let increases = table.read_counter_increases().unwrap_or_default();
+            let counts = self.new_connections.zip(increases.get(CONNECTIONS_COUNTER));
+            self.new_connections = counts.map(|(sum, count)| sum.saturating_add(*count));
+        }
+        if self.keeper.repair_and_renew().get(TABLE_SUFFIX) == Some(&Installation::Repair) {
+            self.new_connections = None;
+        }
+    }
+
+    /// Returns how many connections pods with egress have opened since the last call; `None` if that is not known.
+    pub(super) const fn take_new_connections(&mut self) -> Option<u64> {
+        self.new_connections.replace(0)
     }
 
     /// Has the kernel follow `rules`. Returns why it does not.

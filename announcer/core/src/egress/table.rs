@@ -8,6 +8,7 @@
 //!       ip saddr @pods_0 goto select_0
 //!     }
 //!     chain select_0 {
+//!       counter name "connections"                                        # where the kernel can
 //!       ct status dnat accept
 //!       ip daddr != @destinations_0 accept
 //!       goto translate_0                                                  # or one rule for each destination port
@@ -33,6 +34,9 @@ use types::address::Family;
 /// Stands for the interface in the names of the tables, which have none.
 pub const TABLE_SUFFIX: &str = "pods";
 
+/// Counts the connections that pods with egress open.
+pub const CONNECTIONS_COUNTER: &str = "connections";
+
 const NAT_CHAIN: &str = "postrouting";
 const NAT_PRIORITY: i32 = 99;
 const LAST_PRIVILEGED_PORT: u16 = 1_023;
@@ -52,6 +56,7 @@ pub fn install_batches(
     family: Family,
     rules: &EgressRules,
     lifetime: Duration,
+    has_counter: bool,
 ) -> Vec<Batch> {
     let empty = || Batch::new(family, name.table());
     let (mut first, mut last, mut batches) = (empty().replace_table(), empty(), Vec::new());
@@ -59,11 +64,16 @@ pub fn install_batches(
     for (index, translation) in (0..).zip(translations) {
         if index == 0 {
             first = first.add_base_chain(NAT_CHAIN, "nat", NF_INET_POST_ROUTING, NAT_PRIORITY);
+            if has_counter {
+                first = first.add_counter(CONNECTIONS_COUNTER);
+            }
         }
         let (set, chain) = (pod_set(index), format!("select_{index}"));
         let set = Set::expiring(&set, index + 2, KeyType::address(family));
         let rule = Rule::new().in_set(saddr(family), &set).goto(&chain);
         first = first.add_set(&set, None).add_chain(&chain).add_rules(NAT_CHAIN, [rule]);
+        first =
+            first.add_rules(&chain, has_counter.then(|| Rule::new().counter(CONNECTIONS_COUNTER)));
         batches.extend(translation_batches(empty, index, &chain, translation));
         let pods: Vec<_> = translation.pods.iter().copied().map(Element::from_address).collect();
         last = last.add_elements(&set, &pods, Some(lifetime));
