@@ -7,12 +7,13 @@ use crate::k8s::cluster_id::ClusterIdTask;
 use crate::k8s::control_plane_lease::ControlPlaneLease;
 use crate::k8s::node_labels::run_node_labeler;
 use crate::k8s::node_name::correct_node_name;
-use crate::k8s::nodes::{NodeNeeds, NodeScope};
+use crate::k8s::nodes::{NodeNeeds, NodeScope, watch_nodes};
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use crate::k8s::watch::{WatchOutputs, cluster_watches};
 use crate::net::link_monitor::list_vips;
 use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::state::Event;
+use futures::FutureExt;
 use shared::kube_client::metrics::ApiRequestMetrics;
 use shared::kube_client::{self, KubeConnection};
 
@@ -59,8 +60,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     for (name, watch) in cluster_watches(
         connection,
         &context.config,
-        nodes,
-        unwatched,
+        watch_nodes(nodes, unwatched, context.events_tx.clone()).boxed(),
         cluster_id,
         WatchOutputs { events_tx: context.events_tx.clone(), view: context.view.clone() },
     ) {

@@ -5,6 +5,7 @@ pub(crate) mod control_plane_lease;
 pub mod lease_owner;
 pub mod node_labels;
 pub mod node_name;
+pub(crate) mod node_sample;
 pub mod nodes;
 pub(crate) mod partial_object;
 mod pools;

@@ -30,6 +30,7 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use types::address::{MacAddress, Vip};
 use types::cloud_request::Failure;
+use types::kubernetes::NodeName;
 use types::node_status::Status;
 
 /// What was seen.
@@ -49,6 +50,10 @@ pub struct Facts {
     pub planner: Planner,
     /// Objects of the cluster that could not be listed.
     pub unread_lists: Vec<&'static str>,
+    /// The cluster is large, and the planner knows only this Node and some others.
+    pub has_unread_nodes: bool,
+    /// In such a cluster, the nodes that answer for an address and were found not to be among its Nodes.
+    pub foreign_nodes: BTreeSet<NodeName>,
     /// Capabilities of this process; `None` if they cannot be read.
     pub capabilities: Option<Capabilities>,
     /// Kernel parameters.

@@ -4,7 +4,9 @@ mod cloud;
 mod host;
 mod kubernetes;
 
-use crate::commands::doctor::kubernetes::{read_cluster, request_api_facts};
+use crate::commands::doctor::kubernetes::{
+    ClusterFacts, find_foreign_nodes, read_cluster, request_api_facts,
+};
 use crate::config::control_plane::NOTHING_TO_DO;
 use crate::config::flags::{DOCTOR_FLAGS, STRICT};
 use crate::config::options::SETTINGS;
@@ -31,9 +33,9 @@ use shared::cli::{
     OUTPUT_FLAG, OutputFormat, exit_with_usage_error, handle_version, print_stdout, to_json,
 };
 use shared::clock::Clock;
-use shared::kube_client;
 use shared::kube_client::metrics::ApiRequestMetrics;
-use std::collections::BTreeMap;
+use shared::kube_client::{self, KubeConnection};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -162,8 +164,8 @@ async fn gather_facts(
     if let Some(name) = &running {
         daemon_config.set_instance(name);
     }
-    let ((planner, unread_lists), api, (process, answer)) = tokio::join!(
-        read_cluster(&daemon_config, connection.as_ref()),
+    let (cluster, api, (process, answer)) = tokio::join!(
+        read_cluster(&daemon_config, connection.as_ref(), running.is_some()),
         OptionFuture::from(
             connection
                 .as_ref()
@@ -171,6 +173,7 @@ async fn gather_facts(
         ),
         host::query_process_state(&daemon_config.hello.sender, addresses, running.is_some()),
     );
+    let ClusterFacts { planner, unread_lists, has_unread_nodes } = cluster;
     let (address, status) = answer.unzip();
     let plan = plan(planner.state(), &daemon_config.planner);
     let key = files.hello_key.map(Arc::new);
@@ -180,6 +183,12 @@ async fn gather_facts(
         cloud::ask_cloud(&daemon_config, connection.as_ref(), &plan),
         OptionFuture::from(address.map(host::query_bgp)),
     );
+    let foreign_nodes = match connection.as_ref().filter(|_| has_unread_nodes) {
+        Some(KubeConnection { client, .. }) => {
+            find_foreign_nodes(client, &planner, segments.values()).await
+        }
+        None => BTreeSet::new(),
+    };
     Facts {
         sysctls: host::sysctls(plan.election.vip_groups.keys()),
         capabilities: host::capabilities(),
@@ -191,6 +200,8 @@ async fn gather_facts(
         config: daemon_config.planner,
         planner,
         unread_lists,
+        has_unread_nodes,
+        foreign_nodes,
         missing_features,
         status,
         bgp_sessions: bgp_sessions.unwrap_or_default(),

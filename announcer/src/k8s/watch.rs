@@ -2,9 +2,7 @@
 
 use crate::config::DaemonConfig;
 use crate::k8s::cluster_id::{self, ClusterIdTask};
-use crate::k8s::nodes::{NodeNeeds, watch_nodes};
 use crate::k8s::pools::{SeenServices, watch_pools};
-use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use crate::k8s::view::ViewState;
 use announcer_core::bgp::node_peers::read;
 use announcer_core::model::bgp_peer::NodePeers;
@@ -63,8 +61,7 @@ struct WatchedService {
 pub fn cluster_watches(
     connection: &KubeConnection,
     config: &DaemonConfig,
-    nodes: NodeNeeds,
-    unwatched: UnwatchedAddresses,
+    node_watch: BoxFuture<'static, ()>,
     cluster_id: ClusterIdTask,
     outputs: WatchOutputs,
 ) -> Vec<(&'static str, BoxFuture<'static, ()>)> {
@@ -88,7 +85,7 @@ pub fn cluster_watches(
     let mut watches = vec![
         ("Service watch", services.boxed()),
         ("EndpointSlice watch", slices.boxed()),
-        ("Node watch", watch_nodes(nodes, unwatched, events_tx()).boxed()),
+        ("Node watch", node_watch),
     ];
     let key = config.planner.pools_config_map.clone();
     let pools = watch_pools(client(), key, checks_pools, seen_rx, events_tx());

@@ -1,9 +1,12 @@
 //! The cluster: API server, rights, this Node and Services.
 
 use super::{ApiFacts, Facts, Finding};
+use std::collections::BTreeMap;
 use types::annotations::EXCLUDE_NODE_LABEL;
 use types::kubernetes::NodeHealth;
+use types::node_status::Status;
 use types::node_status::candidates::CandidatesStatus;
+use types::node_status::problem::{NodeProblem, ProblemKind, ServiceCause};
 use types::text::short_list;
 
 pub(super) fn findings(
@@ -126,9 +129,32 @@ fn candidates_finding(entry: &CandidatesStatus, facts: &Facts) -> Finding {
 
 /// Names the Services that no node announces although somebody wants them to be.
 fn check_services(facts: &Facts) -> Vec<Finding> {
+    // With a part of the Nodes, the planner would miss their addresses, and might find a pool without nodes.
+    if facts.has_unread_nodes {
+        return facts.status.as_ref().map(check_reported_services).unwrap_or_default();
+    }
     let by_problem = facts.planner.service_report().not_announced;
     by_problem
         .into_iter()
         .map(|(problem, services)| super::reported::finding(problem, &short_list(services)))
         .collect()
+}
+
+/// The same by the `status` of the running process.
+fn check_reported_services(status: &Status) -> Vec<Finding> {
+    let mut by_reason: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for service in &status.services {
+        if service.cause.is_some_and(ServiceCause::is_fault_of_service) {
+            by_reason
+                .entry(service.why.clone().unwrap_or_default())
+                .or_default()
+                .push(&service.service);
+        }
+    }
+    let mut findings = Vec::new();
+    for (why, services) in by_reason {
+        let problem = NodeProblem::new(ProblemKind::NotAnnounced, why);
+        findings.push(super::reported::finding(problem, &short_list(services)));
+    }
+    findings
 }

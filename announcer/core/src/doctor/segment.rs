@@ -135,11 +135,14 @@ fn cluster_members<'a>(
     segment: &'a SegmentFacts,
 ) -> impl Iterator<Item = (&'a Sender, &'a BTreeSet<MacAddress>)> {
     let state = &facts.planner.state().common;
-    let knows_nodes = state.cluster.nodes().next().is_some();
-    segment
-        .members
-        .iter()
-        .filter(move |(sender, _)| !knows_nodes || state.cluster.node(&sender.node).is_some())
+    let knows_all = state.cluster.nodes().next().is_some() && !facts.has_unread_nodes;
+    segment.members.iter().filter(move |(sender, _)| {
+        if knows_all {
+            state.cluster.node(&sender.node).is_some()
+        } else {
+            !facts.foreign_nodes.contains(&sender.node)
+        }
+    })
 }
 
 /// Checks that one host answers for each address, and that it is one of ours.

@@ -92,6 +92,8 @@ fn healthy() -> Facts {
         hello_port: 2119,
         planner: Planner::new(config()),
         unread_lists: Vec::new(),
+        has_unread_nodes: false,
+        foreign_nodes: BTreeSet::new(),
         capabilities: Some(Capabilities { net_admin: true, net_raw: true }),
         sysctls: Sysctls(sysctls.map(|(name, value)| (name.to_owned(), value)).into()),
         missing_features: Some(Vec::new()),
@@ -732,6 +734,27 @@ fn excluded_node_without_a_share_of_dsr_is_no_problem() {
         "dsr",
         &["n2"],
     );
+}
+
+#[test]
+fn in_a_large_cluster_an_unread_node_is_foreign_only_if_it_was_looked_up() {
+    let mut facts = Facts { has_unread_nodes: true, ..healthy() };
+    facts.segment().answers.insert(VIP.parse().unwrap(), BTreeSet::from([mac(8)]));
+    facts.segment().members.insert(sender("n999"), BTreeSet::from([mac(8)]));
+    facts.assert_no_problem();
+    facts.foreign_nodes.insert(NodeName("n999".to_owned()));
+    facts.assert_only_problem(Level::Fails, "conflict", &["n999 (02:00:00:00:00:08)"]);
+}
+
+#[test]
+fn in_a_large_cluster_the_running_process_says_which_services_are_refused() {
+    let services = serde_json::json!([
+        {"service": "shop/web", "announced": false, "cause": "addressTaken", "why": "it is of the Node n999"},
+        {"service": "shop/other", "announced": false, "cause": "class", "why": "it has another class"},
+    ]);
+    let facts = with_status(serde_json::json!({"services": services}));
+    let facts = Facts { has_unread_nodes: true, ..facts };
+    facts.assert_only_problem(Level::Warning, "service", &["shop/web (it is of the Node n999)"]);
 }
 
 fn with_status(fields: serde_json::Value) -> Facts {

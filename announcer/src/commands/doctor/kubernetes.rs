@@ -4,7 +4,8 @@ use crate::commands::manifest::rbac_options;
 use crate::config::DaemonConfig;
 use crate::dns;
 use crate::k8s::cluster_id::ClusterIdTask;
-use crate::k8s::nodes::{NodeNeeds, NodeScope};
+use crate::k8s::node_sample::{absent_nodes, by_name, report_node_sample};
+use crate::k8s::nodes::{NodeNeeds, NodeScope, watch_nodes};
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use crate::k8s::view::ViewState;
 use crate::k8s::watch::{WatchOutputs, cluster_watches};
@@ -12,7 +13,7 @@ use crate::net::addresses::AddressMark;
 use crate::net::link_monitor::{LinkMonitorMetrics, run_link_monitor};
 use crate::standalone::report_peers_and_vips;
 use announcer_core::dns::WantedNames;
-use announcer_core::doctor::{ApiFacts, Permission};
+use announcer_core::doctor::{ApiFacts, Permission, SegmentFacts};
 use announcer_core::manifest::{RbacScope, rbac};
 use announcer_core::model::host_network::NetworkEvent;
 use announcer_core::model::state::cluster::ClusterEvent;
@@ -24,7 +25,7 @@ use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
 };
 use k8s_openapi::api::core::v1::Node;
-use kube::api::{ListParams, PostParams};
+use kube::api::PostParams;
 use kube::{Api, Client};
 use prometheus_client::registry::Registry;
 use serde::Deserialize;
@@ -57,12 +58,22 @@ const PLUGIN_ANNOTATIONS: [&str; 4] = [
 /// Resources of which kube-vip uses only those in the configured namespace of Services.
 const RESOURCES_OF_SERVICES: [&str; 3] = ["services", "services/status", "endpointslices"];
 
-/// Starts the watches of `kube-vip manager` until all lists are complete. Returns a planner that knows them, and the names
-/// of the lists that are missing; it plans as if these were empty. Without a `connection`, the peers are the nodes.
+/// What was read of the cluster.
+pub(super) struct ClusterFacts {
+    pub(super) planner: Planner,
+    /// The lists that are missing. The planner takes them for empty.
+    pub(super) unread_lists: Vec<&'static str>,
+    pub(super) has_unread_nodes: bool,
+}
+
+/// Starts the watches of `kube-vip manager` until all lists are complete. Without a `connection`, the peers are the nodes. Beside a
+/// process that `is_running`, and can be asked for the rest, only some Nodes are read.
 pub(super) async fn read_cluster(
     daemon_config: &DaemonConfig,
     connection: Option<&KubeConnection>,
-) -> (Planner, Vec<&'static str>) {
+    is_running: bool,
+) -> ClusterFacts {
+    let (has_more_tx, has_more_rx) = watch::channel(false);
     let deadline = Instant::now() + READ_TIMEOUT;
     let clock = Clock::start();
     let (events_tx, mut events_rx) = mpsc::channel(EVENT_QUEUE);
@@ -93,16 +104,22 @@ pub(super) async fn read_cluster(
             ClusterIdTask::read_only(connection.client.clone(), daemon_config.election.clone());
         let unwatched =
             UnwatchedAddresses::new(&connection.client, config, watch::channel(Arc::default()).1);
+        let this_node = config.node.clone();
+        let node_watch = if is_running {
+            report_node_sample(this_node, unwatched, has_more_tx, events_tx.clone()).boxed()
+        } else {
+            let needs = NodeNeeds {
+                lease_owner: Default::default(),
+                scope: NodeScope::All,
+                this_node,
+                labels_rx: watch::channel(true).1,
+            };
+            watch_nodes(needs, unwatched, events_tx.clone()).boxed()
+        };
         tasks.extend(cluster_watches(
             connection,
             daemon_config,
-            NodeNeeds {
-                lease_owner: Default::default(),
-                scope: NodeScope::All,
-                this_node: config.node.clone(),
-                labels_rx: watch::channel(true).1,
-            },
-            unwatched,
+            node_watch,
             cluster_id,
             WatchOutputs { events_tx: events_tx.clone(), view: ViewState::default() },
         ));
@@ -124,7 +141,7 @@ pub(super) async fn read_cluster(
             send_if_changed(&names_tx, planner.dns_names());
         }
     }
-    let missing: Vec<_> = planner.state().common.pending_lists().collect();
+    let unread_lists = planner.state().common.pending_lists().collect();
     let empty_lists = [
         Event::Network(NetworkEvent::InterfacesSynced),
         Event::Cluster(ClusterEvent::ServicesSynced),
@@ -135,7 +152,8 @@ pub(super) async fn read_cluster(
     for event in empty_lists {
         planner.handle_input(clock.now(), event);
     }
-    (planner, missing)
+    let has_unread_nodes = *has_more_rx.borrow();
+    ClusterFacts { planner, unread_lists, has_unread_nodes }
 }
 
 fn is_complete(planner: &Planner, daemon_config: &DaemonConfig) -> bool {
@@ -143,6 +161,24 @@ fn is_complete(planner: &Planner, daemon_config: &DaemonConfig) -> bool {
     let has_control_plane =
         daemon_config.planner.control_plane.is_none() || state.control_plane.is_some();
     state.is_synced() && has_control_plane && planner.are_names_looked_up()
+}
+
+/// Returns the nodes that answer for an address on one of `segments`, and are not of this cluster.
+pub(super) async fn find_foreign_nodes(
+    client: &Client,
+    planner: &Planner,
+    segments: impl Iterator<Item = &SegmentFacts>,
+) -> BTreeSet<NodeName> {
+    let mut unknown = BTreeSet::new();
+    for segment in segments {
+        for (sender, macs) in &segment.members {
+            let answers = segment.answers.values().any(|answering| !answering.is_disjoint(macs));
+            if answers && planner.state().common.cluster.node(&sender.node).is_none() {
+                unknown.insert(&sender.node);
+            }
+        }
+    }
+    timeout(READ_TIMEOUT, absent_nodes(client, unknown)).await.unwrap_or_default()
 }
 
 /// Asks for each right that the manifest for these settings grants, and for other programs.
@@ -170,10 +206,9 @@ async fn ask_api_server(daemon_config: &DaemonConfig, client: &Client) -> Result
     })
 }
 
-/// Returns the Node `name`, if it can be read. The roles allow `list`, but not `get`.
+/// Returns the Node `name`, if it can be read.
 async fn read_node(client: &Client, name: &NodeName) -> Option<Node> {
-    let own = ListParams::default().fields(&format!("metadata.name={name}"));
-    Api::<Node>::all(client.clone()).list(&own).await.ok()?.items.pop()
+    Api::<Node>::all(client.clone()).list(&by_name(name)).await.ok()?.items.pop()
 }
 
 /// Returns the addresses that the kubelet and network plugins use for `node`.

@@ -67,6 +67,8 @@ fn facts() -> Facts {
         hello_port: 2119,
         planner,
         unread_lists: Vec::new(),
+        has_unread_nodes: false,
+        foreign_nodes: BTreeSet::new(),
         capabilities: Some(Capabilities { net_admin: true, net_raw: true }),
         sysctls: Sysctls([("ipv4/conf/eth0/arp_ignore".to_owned(), 0)].into()),
         missing_features: Some(Vec::new()),

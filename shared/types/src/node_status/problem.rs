@@ -136,3 +136,16 @@ pub enum ServiceCause {
     #[serde(other)]
     Unknown,
 }
+
+impl ServiceCause {
+    /// Returns whether `doctor` names a Service with this cause.
+    #[must_use]
+    pub const fn is_fault_of_service(self) -> bool {
+        // A Service that is ignored, of another class or being deleted is not meant to be announced. A missing
+        // interface is a problem of the node. And `doctor` hears no node, so it reports only what is certain.
+        !matches!(
+            self,
+            Self::Ignored | Self::Class | Self::Deleting | Self::Interface | Self::NotReady
+        )
+    }
+}

@@ -57,10 +57,7 @@ pub(crate) fn service_report(
         report.problems.push(check.problem());
     }
     for (key, (cause, problem)) in reasons {
-        use ServiceCause::{Class, Deleting, Ignored, Interface, NotReady};
-        // A Service that is ignored, of another class or being deleted is not meant to be announced. A missing
-        // interface is a problem of the node. And `doctor` hears no node, so it reports only what is certain.
-        if !matches!(cause, Ignored | Class | Deleting | Interface | NotReady) {
+        if cause.is_fault_of_service() {
             report.not_announced.entry(problem).or_default().push(key);
         }
     }
