@@ -4,7 +4,7 @@
 use crate::idle_footprint::mebibytes;
 use crate::many_services::speaker::Speaker;
 use crate::many_services::{
-    ACCOUNT, AT_ONCE, all, create_services, move_pods, node_name, repeat, settle,
+    ACCOUNT, AT_ONCE, all, await_addresses, create_services, move_pods, node_name, repeat, settle,
 };
 use crate::report::{Report, Table, Unit};
 use anyhow::{Context, Result};
@@ -48,6 +48,8 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
                 segment.start_announcer(node, &[])?;
             }
         }
+        // The first has started alone, and so owns all.
+        await_addresses(&segment, &node_name(1), SERVICES).await?;
         settle(&segment, true).await.with_context(|| segment.last_lines())?;
         let mut processes = Vec::new();
         for node in nodes {

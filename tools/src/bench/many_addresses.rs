@@ -2,14 +2,13 @@
 
 use crate::idle_footprint::mebibytes;
 use crate::many_services::speaker::Speaker;
-use crate::many_services::{MOVES, address, create_services, move_pods, settle};
+use crate::many_services::{MOVES, address, await_addresses, create_services, move_pods, settle};
 use crate::report::{Report, Table, Unit};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
-use tests::cluster::{LATER, wait};
 use tests::footprint::PodProcess;
 use tests::l2_cluster::BareSegment;
 use tests::process::output;
@@ -192,13 +191,7 @@ async fn start_announcers(
     count: u32,
 ) -> Result<PodProcess> {
     segment.start_announcer(owner, &[])?;
-    wait::answer("all addresses on the owner", LATER * 2, || async {
-        let installed = segment.addresses(owner).await?.len();
-        ensure!(installed > count as usize && has_first(segment, owner).await?, "{installed} are");
-        Ok(())
-    })
-    .await
-    .with_context(|| segment.last_lines())?;
+    await_addresses(segment, owner, count).await?;
     segment.start_announcer(standby, &[])?;
     settle(segment, true).await.with_context(|| segment.last_lines())?;
     Ok(PodProcess::outside(segment.announcer(owner)?.pid()?))
@@ -233,10 +226,6 @@ async fn add_with_ip(segment: &BareSegment, count: u32) -> Result<Duration> {
     let start = Instant::now();
     output(ip).await?;
     Ok(start.elapsed())
-}
-
-async fn has_first(segment: &BareSegment, node: &str) -> Result<bool> {
-    Ok(segment.addresses(node).await?.contains(&address(0)))
 }
 
 /// Measures `process` at rest and, with most addresses, while pods move.

@@ -2,14 +2,14 @@
 
 pub(crate) mod speaker;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::json;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tests::audit::{AuditEntry, entries};
-use tests::cluster::wait;
+use tests::cluster::{LATER, wait};
 use tests::l2_cluster::BareSegment;
 use tests::lan::Lan;
 use tests::process::output;
@@ -96,6 +96,18 @@ pub(crate) async fn repeat<F: Future<Output = Result<()>>>(
         Some((turn, (ticks, turn.wrapping_add(1))))
     });
     all(turns.map(request).buffer_unordered(AT_ONCE)).await
+}
+
+/// Waits until `owner` has the addresses of `count` Services. It reports nothing before that, so [`settle`] alone may return too early.
+pub(crate) async fn await_addresses(segment: &BareSegment, owner: &str, count: u32) -> Result<()> {
+    wait::answer("all addresses on the owner", LATER * 2, || async {
+        let installed = segment.addresses(owner).await?;
+        let has_all = installed.len() > count as usize && installed.contains(&address(0));
+        ensure!(has_all, "{} are", installed.len());
+        Ok(())
+    })
+    .await
+    .with_context(|| segment.last_lines())
 }
 
 /// What is written about each Service at the start; the last one is MetalLB's.
