@@ -16,22 +16,28 @@ pub async fn mount(pod: &mut Value, name: &str) -> Result<()> {
     if !program.exists() {
         std::fs::copy(speaker::build(name).await?, &program)?;
     }
-    let volumes = json!([
-        {"name": "program", "hostPath": {"path": program, "type": "File"}},
+    let volumes = [
+        json!({"name": "program", "hostPath": {"path": program, "type": "File"}}),
         // It may need the loader of the machine, which is in one of these.
-        {"name": "lib", "hostPath": {"path": "/lib"}},
-        {"name": "lib64", "hostPath": {"path": "/lib64", "type": "DirectoryOrCreate"}},
-    ]);
-    super::merge(pod, &json!({"volumes": volumes}));
-    let container = json!({
-        "image": "docker.io/library/busybox:bed",
-        "imagePullPolicy": "IfNotPresent",
-        "volumeMounts": [
-            {"name": "program", "mountPath": format!("/{name}"), "readOnly": true},
-            {"name": "lib", "mountPath": "/lib", "readOnly": true},
-            {"name": "lib64", "mountPath": "/lib64", "readOnly": true},
-        ],
-    });
-    super::merge(pod.pointer_mut("/containers/0").context("no container")?, &container);
+        json!({"name": "lib", "hostPath": {"path": "/lib"}}),
+        json!({"name": "lib64", "hostPath": {"path": "/lib64", "type": "DirectoryOrCreate"}}),
+    ];
+    append(pod, "volumes", volumes)?;
+    let container = pod.pointer_mut("/containers/0").context("no container")?;
+    let image =
+        json!({"image": "docker.io/library/busybox:bed", "imagePullPolicy": "IfNotPresent"});
+    super::merge(container, &image);
+    let mounts = [
+        json!({"name": "program", "mountPath": format!("/{name}"), "readOnly": true}),
+        json!({"name": "lib", "mountPath": "/lib", "readOnly": true}),
+        json!({"name": "lib64", "mountPath": "/lib64", "readOnly": true}),
+    ];
+    append(container, "volumeMounts", mounts)
+}
+
+/// Adds `items` to the list `key` of `object`. A merge would replace the volumes that a pod has of its own.
+fn append(object: &mut Value, key: &str, items: [Value; 3]) -> Result<()> {
+    let list = object.as_object_mut().context("no object")?.entry(key).or_insert(json!([]));
+    list.as_array_mut().with_context(|| format!("{key} is no list"))?.extend(items);
     Ok(())
 }
