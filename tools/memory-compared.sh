@@ -1,48 +1,87 @@
 #!/usr/bin/env bash
 # memory-compared.sh [COUNT [PROGRAM...]]: memory and processor time of kube-vip, the original kube-vip and MetalLB's speaker while each
-# announces COUNT Services (500) by ARP. PROGRAM is `this`, `original` or `speaker` on a single node, or `this_of_3`: the owner among three.
+# announces COUNT Services (500) by ARP. PROGRAM is `this`, `original`, `speaker` or `released`, the last release, on a single node; with
+# `_of_3` after its name it runs on three. Memory is that of the largest process, and processor time that of all together.
 #
-# They run at the same time, because most of it is waiting. They start one by one, the original last: on busy processors it misses the
-# renewal of its Lease, and ends.
-# Each runs with the settings of its manifest, beside an API server of its own, in namespaces that end with it. The Node and the endpoints
+#   KUBE_VIP_RELEASED   as for tests/released.sh; with it `released_of_3` is among the default programs
+#   REPORT              a file for the figures as JSON, in the form of the other parts of the benchmark
+#
+# Those with the same number of nodes run at the same time, because most of it is waiting. They start one by one, the original last: on
+# busy processors it misses the renewal of its Lease, and ends.
+# Each runs with the settings of its manifest, beside an API server of its own, in namespaces that end with it. The Nodes and the endpoints
 # are objects without anything behind them. Needs root, `make static`, and Go's module proxy for the two other programs.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/bed/common.sh
 
-SETTLING=60 # seconds from the last announcement to the first reading, and a third of that between readings
+QUIET_TIME=5 # seconds without a line in the logs, after which a start is over
+SETTLING=60 # seconds from the end of the last start to the first reading, and a third of that between readings
 # MiB of RssAnon for the owner of 500 Services. VmRSS has no goal: most of it is pages of the program file, which the kernel can drop.
 MEMORY_GOAL=10
 SUBNET=198.18.0.0/16
 
 main() {
-  local count=${1:-500} programs=("${@:2}") name home homes=() pid pids=()
+  local count=${1:-500} programs=("${@:2}") name nodes
   ((EUID == 0)) || die 'network namespaces need root'
   [[ $count =~ ^[0-9]{1,4}$ && $count -gt 0 ]] || die "COUNT is from 1 to 9999, not \"$count\""
-  ((${#programs[@]} > 0)) || programs=(this this_of_3 speaker original)
+  if ((${#programs[@]} == 0)); then
+    programs=(this speaker original this_of_3 ${KUBE_VIP_RELEASED:+released_of_3} speaker_of_3 original_of_3)
+  fi
   tests/bed/bed.sh build
   trap 'exit 130' INT
   trap 'exit 143' TERM
   trap clean_up EXIT
   WORK=$(mktemp -d)
-  for name in "${programs[@]}"; do program "$name" >/dev/null; done # nothing is compiled during a measurement
-  for name in "${programs[@]}"; do
+  for name in "${programs[@]}"; do program "${name%_of_3}" >/dev/null; done # nothing is compiled during a measurement
+  for nodes in 1 3; do measure_together "$count" "$nodes" "${programs[@]}"; done
+  echo "With $count addresses. Memory: MiB of the largest process, median of three readings. CPU: percent of one core, of all processes."
+  printf '%-10s %5s %8s %8s %8s\n' program nodes VmRSS RssAnon CPU
+  cat "$WORK/results"
+  if ((count == 500)); then
+    awk -v goal="$MEMORY_GOAL" '$1 == "this" && $2 == 1 { print "goal: RssAnon of at most", goal, "MiB:", ($4 <= goal ? "met" : "MISSED") }' \
+      "$WORK/results"
+  fi
+  [[ -z ${REPORT:-} ]] || print_json >"$REPORT"
+}
+
+nodes_of() { if [[ $1 == *_of_3 ]]; then echo 3; else echo 1; fi; }
+
+# measure_together COUNT NODES PROGRAM...: those of the programs that run on so many nodes.
+measure_together() {
+  local count=$1 nodes=$2 name names=() round home homes=() pid pids=()
+  for name in "${@:3}"; do
+    [[ $(nodes_of "$name") != "$nodes" ]] || names+=("${name%_of_3}")
+  done
+  round=$(mktemp -d "$WORK/round.XXXXXX")
+  for name in "${names[@]}"; do
     PROGRAM=$(program "$name")
-    home=$(mktemp -d "$WORK/$name.XXXXXX")
+    home=$(mktemp -d "$round/$name.XXXXXX")
     homes+=("$home")
     env -i PATH="$PATH" HOME="$home" KUBE_VIP_BED_CACHE="$BED_CACHE" PROGRAM="$PROGRAM" METALLB="$(metallb_crds "$name")" \
-      TOGETHER="${#programs[@]}" \
-      unshare --net --mount --pid --fork --mount-proc tools/memory-compared.sh --inside "$count" "$name" >"$home/result" &
+      TOGETHER="${#names[@]}" \
+      unshare --net --mount --pid --fork --mount-proc tools/memory-compared.sh --inside "$count" "$name" "$nodes" >"$home/result" &
     pids+=($!)
     until_true 900 "the start of $name" test -e "$home/started"
   done
   for pid in "${pids[@]}"; do wait "$pid"; done
-  printf '%-10s %8s %8s %8s   with %d addresses: MiB, median of three readings; percent of one core\n' program VmRSS RssAnon CPU "$count"
-  cat "${homes[@]/%//result}"
-  if ((count == 500)); then
-    awk -v goal="$MEMORY_GOAL" '$1 == "this" { print "goal: RssAnon of at most", goal, "MiB:", ($3 <= goal ? "met" : "MISSED") }' \
-      "${homes[@]/%//result}"
-  fi
+  for home in "${homes[@]}"; do cat "$home/result" >>"$WORK/results"; done
+}
+
+# A table for each figure and number of nodes, with a line for each program.
+print_json() {
+  local nodes tables=()
+  for nodes in 1 3; do
+    tables+=("$(json_table "$nodes" 3 VmRSS MiB)" "$(json_table "$nodes" 4 RssAnon MiB)" "$(json_table "$nodes" 5 CPU %)")
+  done
+  (IFS=, && echo "{\"tables\": [${tables[*]}]}")
+}
+
+# json_table NODES COLUMN FIGURE UNIT
+json_table() {
+  local lines
+  lines=$(awk -v nodes="$1" -v column="$2" -v unit="$4" \
+    '$2 == nodes { printf "{\"what\": \"%s\", \"unit\": \"%s\", \"values\": [%s]}\n", $1, unit, $column }' "$WORK/results" | paste -sd ,)
+  echo "{\"title\": \"$3, nodes: $1\", \"columns\": [\"figure\"], \"lines\": [$lines]}"
 }
 
 WORK=''
@@ -57,7 +96,8 @@ clean_up() {
 
 program() {
   case $1 in
-    this | this_of_3) realpath -e "${KUBE_VIP_BIN_DIR:-target/release}/kube-vip" ;;
+    this) realpath -e "${KUBE_VIP_BIN_DIR:-target/release}/kube-vip" ;;
+    released) realpath -e "$(tests/released.sh last)/kube-vip" ;;
     original) tools/program.sh kube-vip ;;
     speaker) tools/program.sh speaker ;;
     *) die "there is no program \"$1\" to compare" ;;
@@ -72,9 +112,10 @@ metallb_crds() {
   echo "$(cd / && go mod download -json "go.universe.tf/metallb@v${version#speaker-}" | sed -n 's/.*"Dir": "\(.*\)".*/\1/p')/config/crd/bases"
 }
 
-# inside COUNT NAME: the measurement of one program.
+# inside COUNT NAME NODES: the measurement of one program.
 inside() {
-  local count=$1 name=$2 pid since ticks
+  local count=$1 name=$2 nodes=$3 kind=kube_vip number pids=() ticks
+  [[ $name != speaker ]] || kind=speaker
   cd "$HOME"
   trap 'touch started' EXIT # the others do not wait for one that has failed
   mkdir run
@@ -83,26 +124,77 @@ inside() {
   make_link
   start_api_server
   write_objects "$count" | kubectl create -f - >objects.log
-  mark_ready n1
-  "start_$name" "$count" >"$name.log" 2>&1 &
-  pid=$!
-  since=$SECONDS
-  until (($("announced_by_$name") >= count)); do
-    [[ -e /proc/$pid/exe && $SECONDS -lt $((since + 300)) ]] || die "$name does not announce all Services: $(tail -n 5 "$name.log")"
-    sleep 1
+  for ((number = 1; number <= nodes; number++)); do add_node "$number"; done
+  "prepare_$kind" "$count" "$nodes" >>objects.log
+  # All at once, as in a new DaemonSet.
+  for ((number = 1; number <= nodes; number++)); do
+    "start_$kind" "$number" >"n$number.log" 2>&1 &
+    pids+=($!)
   done
-  if [[ $name == this_of_3 ]]; then start_standbys; fi
+  await_announcements "$name" "$kind" "$count" "${pids[@]}"
+  for ((number = 2; number <= nodes; number++)); do until_true 90 "$name on n$number" takes_part "$name" "n$number"; done
+  until_true 600 "the end of the start of $name" logs_nothing
   touch started
-  until_true 600 'the other programs' have_all_started
+  until_true 900 'the other programs' have_all_started
   sleep "$SETTLING"
-  ticks=$(processor_ticks "$pid")
+  ticks=$(processor_ticks "${pids[@]}")
   for _ in 1 2 3; do
-    awk '/^VmRSS|^RssAnon/ { print $1, $2 / 1024 }' "/proc/$pid/status" >>readings
+    read_memory "${pids[@]}" >>readings
     sleep $((SETTLING / 3))
   done
-  ticks=$(awk "BEGIN { print $(processor_ticks "$pid") - $ticks }")
-  printf '%-10s %8.1f %8.1f %8.3f\n' "$name" "$(median VmRSS)" "$(median RssAnon)" "$(awk "BEGIN { print $ticks / $SETTLING }")"
+  all_run "${pids[@]}" || die "$name has ended: $(tail -n 5 n?.log)"
+  ticks=$(awk "BEGIN { print $(processor_ticks "${pids[@]}") - $ticks }")
+  printf '%-10s %5d %8.1f %8.1f %8.3f\n' "$name" "$nodes" "$(median 1)" "$(median 2)" "$(awk "BEGIN { print $ticks / $SETTLING }")"
 }
+
+# await_announcements NAME KIND COUNT PID...
+await_announcements() {
+  local deadline=$((SECONDS + 300))
+  until (($("announced_by_$2") >= $3)); do
+    if ! all_run "${@:4}" || ((SECONDS > deadline)); then die "$1 does not announce all Services: $(tail -n 5 n?.log)"; fi
+    sleep 1
+  done
+}
+
+# Until the speakers have met, each takes more than its share. They then give that up and correct their reports, which is no rest.
+logs_nothing() {
+  local before
+  before=$(cat n?.log | wc -c)
+  sleep "$QUIET_TIME"
+  (($(cat n?.log | wc -c) == before))
+}
+
+all_run() {
+  local pid
+  for pid in "$@"; do [[ -e /proc/$pid/exe ]] || return 1; done
+}
+
+# takes_part NAME NODE: whether the process there could take addresses over.
+takes_part() {
+  case $1 in
+    this | released) [[ $("$PROGRAM" status) == *"$2 "* ]] ;;
+    original) grep -q 'to acquire leader lease' "$2.log" ;;
+    speaker) grep NodeJoin n1.log | grep -F "\"node name\":\"$2\"" >/dev/null ;;
+  esac
+}
+
+# add_node NUMBER: the first has the network of the API server; the others are at the other end of its link.
+add_node() {
+  local node=n$1
+  echo "{apiVersion: v1, kind: Node, metadata: {name: $node, labels: {kubernetes.io/hostname: $node}}}" | kubectl create -f - >>objects.log
+  mark_ready "$node"
+  if (($1 == 1)); then
+    ip netns attach "$node" $$
+    return
+  fi
+  ip netns add "$node"
+  ip link add link segment name eth0 netns "$node" type macvlan mode bridge
+  ip -n "$node" link set lo up
+  ip -n "$node" link set eth0 arp on up
+  ip -n "$node" address add "$(node_address "$1")/${SUBNET#*/}" dev eth0
+}
+
+node_address() { echo "198.18.0.1$1"; }
 
 # mark_ready NODE: no controller does it.
 mark_ready() {
@@ -116,10 +208,22 @@ have_all_started() {
   ((${#started[@]} == TOGETHER))
 }
 
-# processor_ticks PID: of all its threads, in hundredths of a second. /proc/PID/stat has only whole ones, and a minute at rest takes ten.
-processor_ticks() { awk '{ sum += $1 } END { printf "%.3f", sum / 1e7 }' "/proc/$1"/task/*/schedstat; }
+# processor_ticks PID...: of all their threads, in hundredths of a second. /proc/PID/stat has only whole ones, and a minute at rest takes ten.
+processor_ticks() {
+  local pid
+  for pid in "$@"; do cat "/proc/$pid"/task/*/schedstat; done | awk '{ sum += $1 } END { printf "%.3f", sum / 1e7 }'
+}
 
-median() { awk -v key="$1:" '$1 == key { print $2 }' readings | sort -n | sed -n 2p; }
+# read_memory PID...: VmRSS and RssAnon of the largest, in MiB.
+read_memory() {
+  local pid
+  for pid in "$@"; do
+    awk '/^VmRSS/ { resident = $2 } /^RssAnon/ { print resident / 1024, $2 / 1024 }' "/proc/$pid/status"
+  done | sort -n | tail -n 1
+}
+
+# median COLUMN: of the three readings.
+median() { cut -d ' ' -f "$1" readings | sort -n | sed -n 2p; }
 
 # Nobody answers at the other end: there, the kernel would answer for every address of this machine.
 make_link() {
@@ -159,7 +263,6 @@ address() { echo "198.18.$((1 + $1 / 250)).$((1 + $1 % 250))"; }
 
 write_objects() {
   local i
-  echo '{apiVersion: v1, kind: Node, metadata: {name: n1, labels: {kubernetes.io/hostname: n1}}}'
   for ((i = 0; i < $1; i++)); do
     cat <<OBJECTS
 ---
@@ -178,44 +281,27 @@ OBJECTS
   done
 }
 
-# Both programs have the same settings, here those of manifests/announcer.yaml.
-start_this() {
-  export KUBECONFIG=$HOME/.kube/config
-  export vip_nodename=${NODE:-n1} vip_interface=eth0 vip_arp=true svc_enable=true svc_leasename=plndr-svcs-lock vip_leaderelection=true \
-    vip_leaseduration=5 vip_renewdeadline=3 vip_retryperiod=1 prometheus_server=:2112
-  exec ${NODE:+ip netns exec "$NODE"} "$PROGRAM" manager
-}
-start_original() { start_this; }
-start_this_of_3() { start_this; }
-
-# Two more nodes at the other end of the link.
-start_standbys() {
-  local number node
-  for number in 2 3; do
-    node=n$number
-    echo "{apiVersion: v1, kind: Node, metadata: {name: $node}}" | kubectl create -f - >>objects.log
-    mark_ready "$node"
-    ip netns add "$node"
-    ip link add link segment name eth0 netns "$node" type macvlan mode bridge
-    ip -n "$node" link set lo up
-    ip -n "$node" link set eth0 arp on up
-    ip -n "$node" address add "198.18.0.1$number/${SUBNET#*/}" dev eth0
-    NODE=$node start_this >"$node.log" 2>&1 &
-    until_true 60 "the hellos of $node" hears "$node"
-  done
+# Ours and the original each get the variables of the DaemonSet that it prints itself. The name of the node has no value there.
+prepare_kube_vip() {
+  "$PROGRAM" manifest daemonset --inCluster --services --interface=eth0 --arp --leaderElection |
+    awk '$1 == "-" && $2 == "name:" { name = $3 } $1 == "value:" { gsub(/"/, "", $2); print name "=" $2 }' >settings
+  grep -q '^svc_enable=true$' settings || die "$PROGRAM has printed no DaemonSet for Services"
 }
 
-hears() { [[ $("$PROGRAM" status) == *"$1 "* ]]; }
+# start_kube_vip NUMBER
+start_kube_vip() {
+  local settings
+  mapfile -t settings <settings
+  exec ip netns exec "n$1" env "${settings[@]}" vip_nodename="n$1" KUBECONFIG="$HOME/.kube/config" "$PROGRAM" manager
+}
 
 # A status is written after the address is announced.
-announced_by_this() {
+announced_by_kube_vip() {
   kubectl get services -o 'jsonpath={range .items[*]}{.status.loadBalancer.ingress[0].ip}{"\n"}{end}' | grep -c . || true
 }
-announced_by_original() { announced_by_this; }
-announced_by_this_of_3() { announced_by_this; }
 
-# What its controller would do is done here: it gives the Services their addresses.
-start_speaker() {
+# prepare_speaker COUNT NODES: what its controller would do is done here, too: it gives the Services their addresses.
+prepare_speaker() {
   local i
   kubectl create namespace metallb-system
   kubectl apply --server-side -f "$METALLB"
@@ -225,12 +311,8 @@ start_speaker() {
     echo ---
   done | kubectl apply --server-side --subresource=status -f -
   kubectl create --namespace metallb-system serviceaccount speaker
+  for ((i = 1; i <= $2; i++)); do add_speaker_pod "$i"; done
   kubectl create -f - <<OBJECTS
-apiVersion: v1
-kind: Pod
-metadata: {name: speaker, namespace: metallb-system, labels: {app: metallb, component: speaker}}
-spec: {serviceAccountName: speaker, nodeName: n1, containers: [{name: speaker, image: speaker}]}
----
 apiVersion: metallb.io/v1beta1
 kind: IPAddressPool
 metadata: {name: all, namespace: metallb-system}
@@ -242,12 +324,30 @@ metadata: {name: all, namespace: metallb-system}
 OBJECTS
   mkdir secret
   head -c 96 /dev/urandom | base64 -w 0 >secret/secretkey
-  export KUBECONFIG=$HOME/.kube/config
-  export METALLB_NAMESPACE=metallb-system METALLB_NODE_NAME=n1 METALLB_POD_NAME=speaker METALLB_HOST=198.18.0.11 \
-    METALLB_ML_BIND_ADDR=198.18.0.11 METALLB_ML_LABELS=app=metallb,component=speaker METALLB_ML_SECRET_KEY_PATH=$HOME/secret
-  exec "$PROGRAM" --port=9120 --log-level=info
 }
 
-announced_by_speaker() { grep '"event":"serviceAnnounced"' speaker.log | grep -o '"ips":[^]]*' | sort -u | wc -l; }
+# add_speaker_pod NUMBER: the speakers read each other's addresses from their Pods.
+add_speaker_pod() {
+  kubectl create -f - <<OBJECTS
+apiVersion: v1
+kind: Pod
+metadata: {name: speaker-$1, namespace: metallb-system, labels: {app: metallb, component: speaker}}
+spec: {serviceAccountName: speaker, nodeName: n$1, containers: [{name: speaker, image: speaker}]}
+OBJECTS
+  kubectl patch pod "speaker-$1" --namespace metallb-system --subresource=status --type=merge \
+    -p "{\"status\": {\"podIP\": \"$(node_address "$1")\", \"podIPs\": [{\"ip\": \"$(node_address "$1")\"}]}}"
+}
+
+# start_speaker NUMBER: with the arguments and variables of config/manifests/metallb-native.yaml.
+start_speaker() {
+  local host
+  host=$(node_address "$1")
+  export KUBECONFIG=$HOME/.kube/config
+  export METALLB_NAMESPACE=metallb-system METALLB_NODE_NAME=n$1 METALLB_POD_NAME=speaker-$1 METALLB_HOST=$host \
+    METALLB_ML_BIND_ADDR=$host METALLB_ML_LABELS=app=metallb,component=speaker METALLB_ML_SECRET_KEY_PATH=$HOME/secret
+  exec ip netns exec "n$1" "$PROGRAM" --port=9120 --log-level=info
+}
+
+announced_by_speaker() { grep -h '"event":"serviceAnnounced"' n?.log | grep -o '"ips":[^]]*' | sort -u | wc -l; }
 
 if [[ ${1:-} == --inside ]]; then inside "${@:2}"; else main "$@"; fi
