@@ -59,7 +59,7 @@ gate: ## ends a round of work: the variants and seeds that CI leaves out, GitOps
 soak: ## long test runs and other platforms; PART=seeds runs one part, PART=list names them
 	@$(KEEP_OWNER) tests/soak.sh $(PART)
 
-bench: ## measures the figures of the README; PART=balancer runs one part, PART=list names them; results: target/bench
+bench: ## measures and prints the table of the README; PART=balancer runs one part, PART=list names them; results: target/bench
 	@$(KEEP_OWNER) tools/bench.sh $(PART)
 
 lint: ## checks format, clippy, documentation, shell scripts, workflows, licences
@@ -112,7 +112,7 @@ tools: ## builds the programs that run benchmarks and soak tests: target/release
 docs: ## builds the site of the manual: target/docs
 	@tools/docs.sh
 
-failover-chart: ## draws docs/images/failover-times.svg from the last `make bench`, or its part cables
+failover-chart: ## draws docs/images/failover-times.svg from the last `make bench PART=cables`
 	@tools/build.sh target/build failover-chart
 	@target/build/failover-chart target/bench/cables.json >target/failover-times.svg
 	@mv target/failover-times.svg docs/images/

@@ -1,15 +1,18 @@
 //! What a client behind a router with ECMP sees when a node is lost, boots or is updated. The router is FRR, and each of three nodes has
 //! a pod and kube-proxy.
 
-mod speakers;
+mod sessions;
 
-use crate::lost_node::await_endpoints;
+use crate::compared::announcers::{Announcers, delete_tables};
+use crate::compared::{self, Program, wait_for_random_part};
 use crate::lost_node::reboot::start_pods;
-use crate::report::{Report, Table, Unit};
+use crate::lost_node::{await_endpoints, restart_agents};
+use crate::report::{Report, Table, Unit, worst_and_median_of};
+use crate::updates::{OPEN_CONNECTIONS, count_ended};
 use anyhow::{Result, ensure};
 use futures::StreamExt;
 use serde_json::json;
-use speakers::{Kind, Session, Speakers, delete_tables};
+use sessions::{POOL, Session};
 use std::net::{IpAddr, Ipv4Addr};
 use std::pin::pin;
 use std::time::Duration;
@@ -18,27 +21,28 @@ use tests::cluster::workspace::Workspace;
 use tests::cluster::{Cluster, LATER, wait};
 use tests::e2e_hosts::{Bed, NODES};
 use tests::lan::remote_hosts::Beyond;
+use tests::lan::settled::LastingFault;
 use tests::lost_nodes::recovery::{CONNECTION_INTERVAL, PROOF_TIME, connect_steadily};
 use tests::process::{kubectl, output};
 use tests::routed_segment::{FAR, ROUTER, RoutedSegment, VIP, spread_connections, start_frr};
 use tests::routers::next_hops_in_kernel;
 use tests::segment::echo_clients::EchoClients;
+use tests::stats::written;
 use tokio::time::{Instant, sleep};
 use types::annotations::LOADBALANCER_IPS;
+
+pub(crate) const LOSS_TITLE: &str = "BGP, a node is lost: all connections work after";
 
 const LOCAL: IpAddr = address(1);
 const CLUSTER: IpAddr = address(2);
 /// Of a Service with the policy Local that selects pods by a label of its own.
 const GROWING: IpAddr = address(3);
 const ECHO: IpAddr = address(4);
-const KINDS: [Kind; 2] = [Kind::KubeVip, Kind::Metallb];
-const COLUMNS: [&str; 2] = ["this", "MetalLB"];
 /// Longer than MetalLB's default hold time.
 const ROUTE_TIMEOUT: Duration = Duration::from_secs(120);
 const PROXY_DELAY: Duration = Duration::from_secs(8);
-/// From the end of a speaker to the start of the next one.
-const UPDATE_PAUSE: Duration = Duration::from_secs(2);
-const OPEN_CONNECTIONS: usize = 60;
+/// A third of that hold time, and a multiple of the other programs' times between two keepalives.
+const KEEPALIVE_PERIOD: Duration = Duration::from_secs(30);
 
 const fn address(number: u8) -> IpAddr {
     IpAddr::V4(Ipv4Addr::new(192, 0, 2, number))
@@ -61,33 +65,21 @@ const EVENTS: [(&str, Event); 5] = [
     ("a node is lost; default settings", Event::Loss(Session::Default)),
 ];
 
+/// Measures each event once.
 pub(crate) async fn measure(report: &mut Report) -> Result<()> {
-    let cluster = Cluster::without_programs().await?;
-    let bed = &cluster.bed;
-    let _client = Beyond::make(bed, FAR, 1).await?;
-    let _without_settling = bed.begin_fault().await?;
-    spread_connections(bed).await?;
-    output(kubectl(&[
-        "label",
-        "node",
-        "n1",
-        "node.kubernetes.io/exclude-from-external-load-balancers-",
-    ]))
-    .await?;
-    speakers::prepare().await?;
-    let workspace = start_pods(&cluster).await?;
-    expose(&workspace, "web", LOCAL, "Local", "app").await?;
+    let (workspace, _client, _without_settling) = prepare().await?;
     expose(&workspace, "cluster", CLUSTER, "Cluster", "app").await?;
     expose(&workspace, "growing", GROWING, "Local", "growing").await?;
     label_pod(&workspace, "n1", "growing=web").await?;
 
-    let mut table = Table::new("BGP: time from the first failed connection to the last", &COLUMNS);
-    let with_bfd = measure_event(&workspace, Kind::KubeVip, Event::Loss(Session::Bfd)).await?;
+    let columns = Program::ALL.map(Program::name);
+    let mut table = Table::new("BGP: time from the first failed connection to the last", &columns);
+    let with_bfd = measure_event(&workspace, Program::This, Event::Loss(Session::Bfd)).await?;
     table.line("a node is lost; BFD", Unit::Seconds, &[with_bfd]);
     for (label, event) in EVENTS {
         let mut times = Vec::new();
-        for kind in KINDS {
-            times.push(measure_event(&workspace, kind, event).await?);
+        for program in Program::ALL {
+            times.push(measure_event(&workspace, program, event).await?);
         }
         table.line(label, Unit::Seconds, &times);
     }
@@ -95,12 +87,43 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
 
     let mut table = Table::new(
         format!("BGP: connections that an update ends, of {OPEN_CONNECTIONS}"),
-        &COLUMNS,
+        &columns,
     );
     table.line("two racks", Unit::Count, &update_in_two_racks(&workspace).await?);
     table.line("control plane", Unit::Count, &[update_control_plane().await?]);
     report.add(table);
     Ok(())
+}
+
+/// Measures the loss of a node with default settings several times.
+pub(crate) async fn measure_losses(report: &mut Report) -> Result<()> {
+    let trials = crate::runs(compared::DEFAULT_TRIALS)?;
+    let (workspace, _client, _without_settling) = prepare().await?;
+    let mut table = Table::new(LOSS_TITLE, &compared::COLUMNS);
+    for program in Program::ALL {
+        let mut times = Vec::new();
+        for _ in 0..trials {
+            times.push(measure_event(&workspace, program, Event::Loss(Session::Default)).await?);
+        }
+        table.line(program.name(), Unit::Seconds, &worst_and_median_of(times));
+    }
+    report.add(table);
+    Ok(())
+}
+
+/// Makes the client, the pods and the Service with the address [`LOCAL`].
+async fn prepare() -> Result<(Workspace, Beyond, LastingFault)> {
+    let cluster = Cluster::without_programs().await?;
+    let bed = &cluster.bed;
+    let client = Beyond::make(bed, FAR, 1).await?;
+    let without_settling = bed.begin_fault().await?;
+    spread_connections(bed).await?;
+    let without_exclusion = "node.kubernetes.io/exclude-from-external-load-balancers-";
+    output(kubectl(&["label", "node", "n1", without_exclusion])).await?;
+    sessions::prepare(&cluster).await?;
+    let workspace = start_pods(&cluster).await?;
+    expose(&workspace, "web", LOCAL, "Local", "app").await?;
+    Ok((workspace, client, without_settling))
 }
 
 /// Creates a Service for the pods whose `label` is `web`, or the name of the Service with the echo port.
@@ -158,7 +181,7 @@ async fn failures_during(
     Ok(span.map_or(0.0, |(first, last)| (*last - *first + CONNECTION_INTERVAL).as_secs_f64()))
 }
 
-async fn measure_event(workspace: &Workspace, kind: Kind, event: Event) -> Result<f64> {
+async fn measure_event(workspace: &Workspace, program: Program, event: Event) -> Result<f64> {
     let bed = &workspace.cluster.bed;
     let session = if let Event::Loss(session) = event { session } else { Session::Default };
     await_endpoints(workspace, "web").await?;
@@ -166,7 +189,7 @@ async fn measure_event(workspace: &Workspace, kind: Kind, event: Event) -> Resul
     let router =
         start_frr(bed, if session == Session::Bfd { " neighbor nodes bfd 3 300 300" } else { "" })
             .await?;
-    let mut speakers = Speakers::start_all(&workspace.cluster, kind, session).await?;
+    let mut announcers = sessions::start(&workspace.cluster, program, session).await?;
     wait::answer("all connections to work", LATER, || async {
         await_next_hops(bed, LOCAL, NODES.len()).await?;
         ensure!(failures_during(bed, LOCAL, async { Ok(()) }).await? == 0.0, "some fail");
@@ -177,30 +200,49 @@ async fn measure_event(workspace: &Workspace, kind: Kind, event: Event) -> Resul
         router.bfd_is_up().await?;
     }
     let seconds = match event {
-        Event::Loss(_) => {
-            let _cable = bed.cut("n3").await?;
-            failures_during(bed, LOCAL, await_next_hops(bed, LOCAL, 2)).await?
-        }
-        Event::Boot => boot(bed, &mut speakers).await?,
+        Event::Loss(_) => lose_node(bed, session).await?,
+        Event::Boot => boot(bed, &mut announcers).await?,
         Event::FirstPod => add_pods(workspace).await?,
-        Event::Reboot => reboot(bed, &mut speakers).await?,
+        Event::Reboot => reboot(bed, &mut announcers).await?,
     };
-    println!("{kind:?}, {event:?}: {seconds:.2} s");
-    speakers.remove().await?;
+    announcers.ensure_running(Some("n3"))?;
+    println!("{program}, {event:?}: {seconds:.2} s");
+    announcers.remove(POOL).await?;
     Ok(seconds)
 }
 
-async fn boot(bed: &Bed, speakers: &mut Speakers<'_>) -> Result<f64> {
+/// Also prints when the route was gone. Linux may skip a next hop earlier, while that does not answer ARP.
+async fn lose_node(bed: &Bed, session: Session) -> Result<f64> {
+    let has_default_hold_time = session == Session::Default;
+    if has_default_hold_time {
+        wait_for_random_part(KEEPALIVE_PERIOD).await;
+    }
+    let cable = bed.cut("n3").await?;
+    let cut_at = Instant::now();
+    let seconds = failures_during(bed, LOCAL, async {
+        await_next_hops(bed, LOCAL, 2).await?;
+        println!("the router has removed the route after {}", written(cut_at.elapsed()));
+        Ok(())
+    })
+    .await?;
+    cable.mend();
+    if has_default_hold_time {
+        restart_agents(bed, "n3").await?;
+    }
+    Ok(seconds)
+}
+
+async fn boot(bed: &Bed, announcers: &mut Announcers<'_>) -> Result<f64> {
     // The node starts kube-proxy when this file is there.
     const KUBECONFIG: &str = "/etc/kubernetes/kube-proxy.conf";
     const ASIDE: &str = "/etc/kubernetes/kube-proxy.aside";
     bed.script(&["exec", "n3", "mv", KUBECONFIG, ASIDE]).await?;
     bed.script(&["kill", "n3", "kube-proxy"]).await?;
-    speakers.stop("n3").await?;
+    announcers.stop("n3").await?;
     await_next_hops(bed, CLUSTER, 2).await?;
     delete_tables(bed, "n3", "kube-").await?;
     failures_during(bed, CLUSTER, async {
-        speakers.start("n3")?;
+        announcers.start("n3").await?;
         sleep(PROXY_DELAY).await;
         bed.script(&["exec", "n3", "mv", ASIDE, KUBECONFIG]).await?;
         sleep(PROOF_TIME).await;
@@ -224,21 +266,17 @@ async fn add_pods(workspace: &Workspace) -> Result<f64> {
     Ok(seconds)
 }
 
-async fn reboot(bed: &Bed, speakers: &mut Speakers<'_>) -> Result<f64> {
+async fn reboot(bed: &Bed, announcers: &mut Announcers<'_>) -> Result<f64> {
     let mut shut_down = None;
     let seconds = failures_during(bed, LOCAL, async {
         shut_down = Some(bed.shut_down("n3").await?);
-        speakers.stop("n3").await?;
+        announcers.stop("n3").await?;
         await_next_hops(bed, LOCAL, 2).await
     })
     .await?;
     drop(shut_down);
-    speakers.start("n3")?;
+    announcers.start("n3").await?;
     Ok(seconds)
-}
-
-async fn count_ended(clients: &EchoClients) -> Result<f64> {
-    Ok(f64::from(u32::try_from(clients.report().await?.broken)?))
 }
 
 /// n3 is behind a second router.
@@ -252,24 +290,23 @@ async fn update_in_two_racks(workspace: &Workspace) -> Result<Vec<f64>> {
     bed.script(&["racks", "up"]).await?;
     bed.ip("router-b", &format!("route add {ECHO} via 198.18.1.13\n")).await?;
     let mut counts = Vec::new();
-    for kind in KINDS {
+    for program in Program::ALL {
         flush_routes(bed).await?;
         let _router =
             start_frr(bed, " neighbor nodes ebgp-multihop\n neighbor 198.18.1.13 peer-group nodes")
                 .await?;
-        let mut speakers = Speakers::start_all(&workspace.cluster, kind, Session::Multihop).await?;
+        let mut announcers =
+            sessions::start(&workspace.cluster, program, Session::Multihop).await?;
         await_next_hops(bed, ECHO, NODES.len()).await?;
         let mut clients = EchoClients::default();
         clients.open(bed, FAR, &[ECHO], OPEN_CONNECTIONS).await?;
         for node in NODES {
-            speakers.stop(node).await?;
-            sleep(UPDATE_PAUSE).await;
-            speakers.start(node)?;
+            announcers.update(node).await?;
             sleep(PROOF_TIME * 2).await;
             await_next_hops(bed, ECHO, NODES.len()).await?;
         }
         counts.push(count_ended(&clients).await?);
-        speakers.remove().await?;
+        announcers.remove(POOL).await?;
     }
     bed.script(&["racks", "down"]).await?;
     Ok(counts)

@@ -16,6 +16,7 @@ use tests::keepalived::Keepalived;
 use tests::stats::{percentile, written};
 
 mod api_servers;
+pub(crate) mod compared;
 mod rest;
 mod rolling;
 mod start;
@@ -35,6 +36,7 @@ pub(crate) async fn measure(
         "cp-at-rest" => report.add(rest::measure(control_planes).await?),
         "cp-start" => report.add(start::measure(control_planes).await?),
         "cp-cables" => report.add(cables(control_planes).await?),
+        "cp-compared" => report.add(compared::measure(control_planes).await?),
         "cp-api-servers" => api_servers::measure(control_planes, report).await?,
         "cp-rolling" => rolling::measure(control_planes, report).await?,
         _ => bail!("the control plane has no part {part:?}"),

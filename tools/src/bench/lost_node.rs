@@ -1,12 +1,12 @@
 //! A default Service with a pod on each of three nodes: the time from a pulled cable until all new connections work.
 
 pub(crate) mod at_rest;
+pub(crate) mod compared;
 pub(crate) mod ingress;
-pub(crate) mod metallb;
 pub(crate) mod reboot;
-mod speakers;
 
 use crate::bulk_create::{BulkServices, COUNT, Room};
+use crate::compared::wait_for_random_part;
 use crate::report::{Report, Table, Unit};
 use anyhow::{Context, Result, bail, ensure};
 use k8s_openapi::api::coordination::v1::Lease;
@@ -14,16 +14,15 @@ use k8s_openapi::api::core::v1::{LimitRange, Node};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::{Api, ListParams, PostParams};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::time::Duration;
 use tests::cluster::pools::Pool;
 use tests::cluster::service::TestService;
 use tests::cluster::workspace::Workspace;
 use tests::cluster::{Cluster, LATER, wait};
-use tests::e2e_hosts::{NODES, ipv4};
+use tests::e2e_hosts::{Bed, NODES, ipv4};
 use tests::lan::Lan;
 use tests::lost_nodes::recovery::{PROOF_TIME, pull_cable};
 use tests::lost_nodes::{await_all_answering, await_pod_of_each_node, count_pods};
@@ -59,7 +58,7 @@ impl Lost {
     async fn choose(self, lan: &Lan, address: IpAddr) -> Result<&'static str> {
         let node = wait::answer("one owner on a worker", LATER, || self.node(lan, address)).await?;
         // The waits before a cut end with a ping, so every cut would come at the same point between two pings.
-        tokio::time::sleep(Duration::from_millis(RandomState::new().hash_one(node) % 500)).await;
+        wait_for_random_part(Duration::from_millis(500)).await;
         Ok(node)
     }
 
@@ -76,18 +75,23 @@ impl Lost {
 
 /// The `externalTrafficPolicy` of the Service.
 #[derive(Debug, Clone, Copy)]
-enum Policy {
+pub(crate) enum Policy {
     Cluster,
     Local,
 }
 
 impl Policy {
+    /// The part of a Service that sets it.
+    pub(crate) fn change(self) -> Value {
+        json!({"spec": {"externalTrafficPolicy": format!("{self:?}")}})
+    }
+
     async fn apply(self, service: &TestService) -> Result<()> {
-        service.change(&json!({"spec": {"externalTrafficPolicy": format!("{self:?}")}})).await
+        service.change(&self.change()).await
     }
 
     /// Waits until the pods answer at `address` that get connections with this policy.
-    async fn await_pods(self, lan: &Lan, address: IpAddr) -> Result<()> {
+    pub(crate) async fn await_pods(self, lan: &Lan, address: IpAddr) -> Result<()> {
         if matches!(self, Self::Cluster) {
             return await_pod_of_each_node(lan, address).await;
         }
@@ -141,7 +145,7 @@ pub(crate) async fn measure_many(cluster: &Cluster, report: &mut Report) -> Resu
     others.disperse().await
 }
 
-async fn start_pods(cluster: &Cluster) -> Result<Workspace> {
+pub(crate) async fn start_pods(cluster: &Cluster) -> Result<Workspace> {
     let workspace = Workspace::empty(cluster, "lost").await?;
     request_processor_time(&workspace).await?;
     // A node that has just come back may still have its taint.
@@ -215,7 +219,15 @@ pub(crate) async fn await_endpoints(workspace: &Workspace, name: &str) -> Result
     workspace.cluster.await_proxies().await
 }
 
-/// The same, and until the announcers run.
+/// Restarts the kubelet and kube-proxy of a node that was away. They would wait for up to a minute before they ask the API server again.
+pub(crate) async fn restart_agents(bed: &Bed, node: &str) -> Result<()> {
+    for agent in ["kubelet", "kube-proxy"] {
+        bed.kill(node, agent, "TERM").await?;
+    }
+    Ok(())
+}
+
+/// Waits for [`await_endpoints`], and until the announcers run.
 async fn await_rest(workspace: &Workspace, name: &str) -> Result<()> {
     await_endpoints(workspace, name).await?;
     workspace.cluster.await_announcers().await
@@ -259,12 +271,6 @@ async fn measure_ours(
 
 fn worst_and_median(times: &[Duration]) -> [f64; 2] {
     [100, 50].map(|percent| Unit::Seconds.of(percentile(times, percent)))
-}
-
-fn worst_and_median_share(mut shares: Vec<f64>) -> [f64; 2] {
-    shares.sort_by(f64::total_cmp);
-    let median = shares.get(shares.len().saturating_sub(1) / 2);
-    [shares.last(), median].map(|share| share.copied().unwrap_or_default())
 }
 
 fn percent(part: usize, whole: usize) -> Result<f64> {

@@ -1,4 +1,5 @@
 //! `bench PART FILE`: measures one part of the benchmark, prints its tables, and writes them to FILE as JSON.
+//! `bench readme-table FOLDER` prints the table of the README from such files.
 //!
 //! tools/bench.sh lists the parts, and provides what each needs. `RUNS` sets the repetitions of some.
 
@@ -11,6 +12,7 @@ mod bgp;
 mod bgp_clients;
 mod bulk_create;
 mod cloud;
+mod compared;
 mod control_plane;
 mod dhcp;
 mod dsr;
@@ -29,12 +31,14 @@ mod peers;
 mod plugin;
 mod pool_edit;
 mod pool_failover;
+mod readme_table;
 mod reboot;
 mod report;
 mod scale;
 mod segment;
 mod service_latency;
 mod switches;
+mod updates;
 
 use anyhow::{Context, Result, bail, ensure};
 use bulk_create::{BulkServices, Room};
@@ -58,7 +62,12 @@ async fn main() -> ExitCode {
 
 async fn run() -> Result<()> {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
-    let [part, file] = arguments.as_slice() else { bail!("usage: bench PART FILE") };
+    let [part, file] = arguments.as_slice() else {
+        bail!("usage: bench PART FILE, or bench readme-table FOLDER")
+    };
+    if part == "readme-table" {
+        return readme_table::print(Path::new(file)).await;
+    }
     let mut report = Report::default();
     let measured = measure(part, &mut report).await;
     // The tables before a failure are kept, too.
@@ -76,6 +85,8 @@ async fn measure(part: &str, report: &mut Report) -> Result<()> {
         "processor" => many_addresses::measure_steady(report).await,
         "bgp" => bgp::measure(report).await,
         "bgp-clients" => bgp_clients::measure(report).await,
+        "bgp-compared" => bgp_clients::measure_losses(report).await,
+        "update-compared" => updates::measure(report).await,
         "dhcp" => dhcp::measure(report).await,
         "balancer" => balancer::measure(report).await,
         "peers" => peers::measure(report).await,
@@ -91,7 +102,7 @@ async fn measure(part: &str, report: &mut Report) -> Result<()> {
         "pool-failover" => pool_failover::measure(report).await,
         "services" => services(&Cluster::ready().await?, report).await,
         "lost-node" => lost_node::measure(&Cluster::ready().await?, report).await,
-        "lost-metallb" => lost_node::metallb::measure(report).await,
+        "lost-compared" => lost_node::compared::measure(report).await,
         "lost-ingress" => lost_node::ingress::measure(report).await,
         "lost-reboot" => lost_node::reboot::measure(report).await,
         "lost-many" => lost_node::measure_many(&Cluster::ready().await?, report).await,
@@ -103,7 +114,8 @@ async fn measure(part: &str, report: &mut Report) -> Result<()> {
         "cables" | "planned" | "connections" | "faults" | "pauses" => {
             segment::measure(&Cluster::ready().await?, part, report).await
         }
-        "cp-at-rest" | "cp-start" | "cp-cables" | "cp-api-servers" | "cp-rolling" => {
+        "cp-at-rest" | "cp-start" | "cp-cables" | "cp-compared" | "cp-api-servers"
+        | "cp-rolling" => {
             control_plane::measure(&ControlPlanes::ready().await?, part, report).await
         }
         _ => bail!("there is no part {part:?}; `make bench PART=list` names them"),

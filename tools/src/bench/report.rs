@@ -185,3 +185,10 @@ impl Report {
             .with_context(|| format!("cannot write {}", path.display()))
     }
 }
+
+/// The highest of `values`, and their median.
+pub(crate) fn worst_and_median_of(mut values: Vec<f64>) -> [f64; 2] {
+    values.sort_by(f64::total_cmp);
+    let median = values.get(values.len().saturating_sub(1) / 2);
+    [values.last(), median].map(|value| value.copied().unwrap_or_default())
+}

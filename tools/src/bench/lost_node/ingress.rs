@@ -3,8 +3,8 @@
 //! It has had a peak of load before each loss, and keeps the connections of that.
 
 use super::{COLUMNS, Lost, OUR_ADDRESS, Policy, await_endpoints, await_rest, worst_and_median};
-use super::{await_all_nodes_answering, percent, worst_and_median_share};
-use crate::report::{Report, Table, Unit};
+use super::{await_all_nodes_answering, percent};
+use crate::report::{Report, Table, Unit, worst_and_median_of};
 use anyhow::Result;
 use serde_json::json;
 use tests::cluster::Cluster;
@@ -91,7 +91,7 @@ async fn measure_cables(workspace: &Workspace, cables: usize, redirects: bool) -
         last_failures.push(last_failure);
     }
     Ok(Figures {
-        share: worst_and_median_share(shares),
+        share: worst_and_median_of(shares),
         last_failure: worst_and_median(&last_failures),
     })
 }

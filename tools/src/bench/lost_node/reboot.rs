@@ -2,8 +2,8 @@
 //! not, and all is over before Kubernetes would notice.
 
 use super::{COLUMNS, Lost, OUR_ADDRESS, await_all_nodes_answering, await_rest};
-use super::{percent, worst_and_median, worst_and_median_share};
-use crate::report::{Report, Table, Unit};
+use super::{percent, worst_and_median};
+use crate::report::{Report, Table, Unit, worst_and_median_of};
 use anyhow::{Result, ensure};
 use futures::StreamExt;
 use serde_json::json;
@@ -155,7 +155,7 @@ async fn measure_stops(
             }
         }
     }
-    Ok((worst_and_median_share(shares), worst_and_median(&times)))
+    Ok((worst_and_median_of(shares), worst_and_median(&times)))
 }
 
 async fn measure_stop(bed: &Bed, stop: Stop) -> Result<Run> {
