@@ -66,6 +66,10 @@ impl<'a> Announcers<'a> {
             output(ask).await
         })
         .await?;
+        self.start_at_once(node).await
+    }
+
+    async fn start_at_once(&mut self, node: &str) -> Result<()> {
         let running = Running::start(self.command(node).await?)?;
         self.running.insert(node.to_owned(), running);
         Ok(())
@@ -82,7 +86,7 @@ impl<'a> Announcers<'a> {
     pub(crate) async fn update(&mut self, node: &str) -> Result<()> {
         self.stop(node).await?;
         sleep(UPDATE_PAUSE).await;
-        self.start(node).await
+        self.start_at_once(node).await
     }
 
     /// Waits until each process takes part in the choice of a layer 2 owner.
