@@ -5,7 +5,7 @@
 #
 #   RESULTS            the folder for PART.log, PART.json and readme.md (target/bench)
 #   RUNS               repetitions in the parts balancer (20), cables (20), lost-node, lost-many and reboot (10), services (50),
-#                      connections (20), those that end in -compared (3), lost-ingress, lost-reboot and pauses (3), applications (1)
+#                      connections (20), conntrack (5), those that end in -compared (3), lost-ingress, lost-reboot and pauses (3), applications (1)
 #   KUBE_VIP_BIN_DIR   a folder with both programs, to be measured in the place of a new release build
 #   KUBE_VIP_IMAGES    the same with both images; without it they are made of the programs
 #   KUBE_VIP_RELEASED  a folder with the images of releases, as for tests/released.sh; the part memory then measures the last one, too
@@ -37,6 +37,7 @@ allocator        programs,kubernetes,valgrind               the cloud provider w
 named-pools      programs,kubernetes                        10,000 Services with 200 named pools, beside one pool
 packets          programs,kubernetes                        the time that our tables add to each packet
 port-filter      programs,kubernetes                        the time that the port filter adds to a new connection
+conntrack        programs,kubernetes                        egress and flush-conntrack beside a large conntrack table
 pool-edit        programs,kubernetes                        from a larger pool to the address of a waiting Service
 pool-failover    programs,kubernetes                        failover in a pool that selects its nodes, beside failover outside one
 bgp              programs,kubernetes,servers                routes advertised and withdrawn, beside GoBGP

@@ -13,6 +13,7 @@ mod bgp_clients;
 mod bulk_create;
 mod cloud;
 mod compared;
+mod conntrack;
 mod control_plane;
 mod dhcp;
 mod dsr;
@@ -98,6 +99,7 @@ async fn measure(part: &str, report: &mut Report) -> Result<()> {
         "named-pools" => named_pools::measure(report).await,
         "port-filter" => new_connections::measure(report).await,
         "packets" => packets::measure(report).await,
+        "conntrack" => conntrack::measure(report).await,
         "pool-edit" => pool_edit::measure(report).await,
         "pool-failover" => pool_failover::measure(report).await,
         "services" => services(&Cluster::ready().await?, report).await,
