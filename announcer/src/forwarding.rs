@@ -25,12 +25,12 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use shared::clock::{Clock, sleep_until};
 use shared::tasks::{AbortOnDrop, send_if_changed};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use types::address::Vip;
+use types::address::{Family, Vip};
 use types::state_machine::Time;
 
 /// Longest time between two renewals. The keeper renews a table after a third of its lifetime, which is no later.
@@ -249,12 +249,16 @@ impl ForwardingTables {
         self.keeper.verify();
         for (name, state) in &mut self.states {
             let Some(rules) = self.keeper.rules(&name.0).cloned() else { continue };
+            let mut unread = BTreeSet::from([Family::V4, Family::V6]);
+            unread.retain(|family| rules.has_family(*family));
             for table in self.keeper.tables_mut(&name.0) {
-                let Ok(increases) = table.read_counter_increases() else { continue };
+                let Some(family) = table.family().address_family() else { continue };
+                let increases = table.read_counter_increases().unwrap_or_default();
+                if !increases.is_empty() {
+                    unread.remove(&family);
+                }
                 let increase = |name: &str| increases.get(name).copied().unwrap_or(0);
-                if let Some(family) = table.family().address_family()
-                    && increase(RECEIVED_COUNTER) > 0
-                {
+                if increase(RECEIVED_COUNTER) > 0 {
                     state.received_at.insert(family, self.clock.now());
                 }
                 for next_hop in rules.next_hops.keys() {
@@ -267,7 +271,9 @@ impl ForwardingTables {
                     self.changed_at = self.counted_at;
                 }
             }
-            state.counted_at = Some(self.counted_at);
+            if unread.is_empty() {
+                state.counted_at = Some(self.counted_at);
+            }
         }
     }
 
