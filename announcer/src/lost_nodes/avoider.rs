@@ -4,7 +4,7 @@ use crate::k8s::view::ViewState;
 use crate::lost_nodes::kube_proxy::{MarkReceiver, ViewComparison};
 use crate::lost_nodes::pods::KnownPods;
 use crate::lost_nodes::reporter::Reporter;
-use crate::lost_nodes::tables::{Tables, end_redirected_connections, translated_connections};
+use crate::lost_nodes::tables::{Tables, translated_connections};
 use crate::net::handshake;
 use announcer_core::lost_nodes::avoidance::{Avoidance, Avoided};
 use announcer_core::lost_nodes::blame::Blame;
@@ -103,7 +103,7 @@ impl Avoider {
             let nodes = std::mem::take(&mut avoided.nodes);
             let sync = move || {
                 tables.sync(avoided, mark.unwrap_or_default());
-                end_redirected_connections(&reassigned);
+                tables.end_redirected_connections(&reassigned);
                 tables
             };
             tables = spawn_blocking(sync).await?;

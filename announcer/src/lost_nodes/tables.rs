@@ -94,19 +94,29 @@ impl Tables {
         let rules = AvoidanceRules { rules: avoided.rules.clone(), mark };
         self.avoided = avoided;
         let is_changed = self.keeper.set(ALL_INTERFACES, &rules);
-        let is_repaired =
-            self.keeper.check_if_due().get(ALL_INTERFACES) == Some(&Installation::Repair);
+        self.check_if_due();
         if self.avoided.rules.is_empty() || self.problem().is_some() {
             self.cleanup_at = None;
             self.has_waiting_flows = false;
-        } else if is_changed || is_repaired {
-            self.cleanup_at.get_or_insert_with(|| Instant::now() + CLEANUP_DELAY);
+        } else if is_changed {
+            self.schedule_cleanup();
         }
         if self.cleanup_at.take_if(|due| Instant::now() >= *due).is_some()
             && let Err(error) = self.clean_up_conntrack()
         {
             tracing::warn!(%error, "failed to delete conntrack entries, UDP flows may stay with the pods of a lost node");
         }
+    }
+
+    /// It is also called while conntrack is read, which can take seconds.
+    fn check_if_due(&mut self) {
+        if self.keeper.check_if_due().get(ALL_INTERFACES) == Some(&Installation::Repair) {
+            self.schedule_cleanup();
+        }
+    }
+
+    fn schedule_cleanup(&mut self) {
+        self.cleanup_at.get_or_insert_with(|| Instant::now() + CLEANUP_DELAY);
     }
 
     fn families(&self) -> BTreeSet<Family> {
@@ -117,6 +127,7 @@ impl Tables {
         let mut has_waiting_flows = false;
         let scan = ConntrackScan::of_families(self.families());
         delete_matching_entries(scan, Instant::now() + CLEANUP_TIMEOUT, |entry| {
+            self.check_if_due();
             let fate = self.avoided.judge(entry);
             has_waiting_flows |= fate == EntryFate::Waits;
             fate == EntryFate::Deleted
@@ -124,17 +135,19 @@ impl Tables {
         self.has_waiting_flows = has_waiting_flows;
         Ok(())
     }
-}
 
-/// Deletes the entries of the connections to `addresses` that lead to another pod. Their next packet gets a reset.
-pub(super) fn end_redirected_connections(addresses: &BTreeSet<IpAddr>) {
-    let scan = ConntrackScan::of_addresses(addresses.iter().copied(), &[AddressField::Destination]);
-    let result = delete_matching_entries(scan, Instant::now() + CLEANUP_TIMEOUT, |entry| {
-        let [_, destination, answering, _] = entry.addresses;
-        addresses.contains(&destination) && answering != destination
-    });
-    if let Err(error) = result {
-        tracing::warn!(%error, "failed to delete conntrack entries, an ingress controller may keep connections to the wrong pod");
+    /// Deletes the entries of the connections to `addresses` that lead to another pod. Their next packet gets a reset.
+    pub(super) fn end_redirected_connections(&mut self, addresses: &BTreeSet<IpAddr>) {
+        let scan =
+            ConntrackScan::of_addresses(addresses.iter().copied(), &[AddressField::Destination]);
+        let result = delete_matching_entries(scan, Instant::now() + CLEANUP_TIMEOUT, |entry| {
+            self.check_if_due();
+            let [_, destination, answering, _] = entry.addresses;
+            addresses.contains(&destination) && answering != destination
+        });
+        if let Err(error) = result {
+            tracing::warn!(%error, "failed to delete conntrack entries, an ingress controller may keep connections to the wrong pod");
+        }
     }
 }
 
