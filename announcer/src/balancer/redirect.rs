@@ -66,13 +66,19 @@ impl TableRules for RedirectRules {
 #[derive(Debug)]
 pub(super) struct RedirectTables {
     tables: Tables<RedirectRules>,
+    /// The rules that the kernel has accepted last.
+    accepted: RedirectRules,
     /// Send the datagrams that keep the served addresses from expiring.
     keepalive_sockets: BTreeMap<Family, UdpSocket>,
 }
 
 impl RedirectTables {
     pub(super) fn new(instance: &str) -> Self {
-        Self { tables: Tables::new(instance), keepalive_sockets: BTreeMap::new() }
+        Self {
+            tables: Tables::new(instance),
+            accepted: RedirectRules::default(),
+            keepalive_sockets: BTreeMap::new(),
+        }
     }
 
     /// Installs the `wanted` redirects; `local_vips` are those that this host has. Has to be called at least once a second.
@@ -83,12 +89,12 @@ impl RedirectTables {
     ) -> io::Result<()> {
         let rules = self.rules(wanted, local_vips)?;
         let keeper = &mut self.tables.keeper;
-        let before = keeper.rules(ALL_INTERFACES).cloned().unwrap_or_default();
         let was_missing = !keeper.check().is_empty() || keeper.error(ALL_INTERFACES).is_some();
         keeper.set(ALL_INTERFACES, &rules);
         if let Some(error) = keeper.error(ALL_INTERFACES) {
             return Err(io::Error::other(error));
         }
+        let before = std::mem::replace(&mut self.accepted, rules.clone());
         // Flows may have begun without their rule.
         let is_new = |redirect: &&Redirect| {
             let vip = redirect.from.ip();
