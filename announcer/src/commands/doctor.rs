@@ -164,14 +164,15 @@ async fn gather_facts(
     if let Some(name) = &running {
         daemon_config.set_instance(name);
     }
-    let (cluster, api, (process, answer)) = tokio::join!(
-        read_cluster(&daemon_config, connection.as_ref(), running.is_some()),
+    let (process, answer) =
+        host::query_process_state(&daemon_config.hello.sender, addresses, running.is_some()).await;
+    let (cluster, api) = tokio::join!(
+        read_cluster(&daemon_config, connection.as_ref(), answer.is_some()),
         OptionFuture::from(
             connection
                 .as_ref()
                 .map(|connection| request_api_facts(&daemon_config, &connection.client))
         ),
-        host::query_process_state(&daemon_config.hello.sender, addresses, running.is_some()),
     );
     let ClusterFacts { planner, unread_lists, has_unread_nodes } = cluster;
     let (address, status) = answer.unzip();

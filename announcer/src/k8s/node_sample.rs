@@ -6,7 +6,7 @@ use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use announcer_core::model::reserved_addresses::ReservedAddressEvent;
 use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::state::Event;
-use futures::future::join_all;
+use futures::{StreamExt, stream};
 use kube::api::ListParams;
 use kube::{Api, Client};
 use shared::convert::{NodeObject, convert_node};
@@ -17,8 +17,9 @@ use types::kubernetes::NodeName;
 
 /// Nodes that are read beside the own one.
 const SAMPLE_SIZE: u32 = 200;
-/// Limit of the Nodes that are looked up by name.
-const MAX_LOOKUPS: usize = 32;
+/// Limit of the Nodes that are looked up by name: more than the addresses that doctor probes.
+const MAX_LOOKUPS: usize = 256;
+const LOOKUPS_AT_A_TIME: usize = 16;
 
 /// Reports the first Nodes and `own` as if they were all, and the `unwatched` addresses. Sets `has_more_tx` if there are others.
 pub(crate) async fn report_node_sample(
@@ -69,7 +70,8 @@ pub(crate) async fn absent_nodes(
         let is_absent = api.list(&by_name(name)).await.is_ok_and(|list| list.items.is_empty());
         is_absent.then(|| name.clone())
     });
-    join_all(lookups).await.into_iter().flatten().collect()
+    let results: Vec<_> = stream::iter(lookups).buffer_unordered(LOOKUPS_AT_A_TIME).collect().await;
+    results.into_iter().flatten().collect()
 }
 
 /// Selects one Node. The roles allow `list`, but not `get`.

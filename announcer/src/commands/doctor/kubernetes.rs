@@ -46,6 +46,8 @@ use types::state_machine::StateMachine;
 const READ_TIMEOUT: Duration = Duration::from_secs(4);
 /// Capacity of the event queue; watchers wait while it is full.
 const EVENT_QUEUE: usize = 1_024;
+/// Limit of the unread Nodes that are looked up only because their hellos arrive.
+const MAX_OTHER_SENDERS: usize = 16;
 /// API group of MetalLB's custom resources.
 const METALLB_GROUP: &str = "metallb.io";
 /// Annotations in which network plugins write the address of a node.
@@ -66,12 +68,12 @@ pub(super) struct ClusterFacts {
     pub(super) has_unread_nodes: bool,
 }
 
-/// Starts the watches of `kube-vip manager` until all lists are complete. Without a `connection`, the peers are the nodes. Beside a
-/// process that `is_running`, and can be asked for the rest, only some Nodes are read.
+/// Starts the watches of `kube-vip manager` until all lists are complete. Without a `connection`, the peers are the nodes. If doctor
+/// `has_status` of a running process, which tells the rest, only some Nodes are read.
 pub(super) async fn read_cluster(
     daemon_config: &DaemonConfig,
     connection: Option<&KubeConnection>,
-    is_running: bool,
+    has_status: bool,
 ) -> ClusterFacts {
     let (has_more_tx, has_more_rx) = watch::channel(false);
     let deadline = Instant::now() + READ_TIMEOUT;
@@ -105,7 +107,7 @@ pub(super) async fn read_cluster(
         let unwatched =
             UnwatchedAddresses::new(&connection.client, config, watch::channel(Arc::default()).1);
         let this_node = config.node.clone();
-        let node_watch = if is_running {
+        let node_watch = if has_status {
             report_node_sample(this_node, unwatched, has_more_tx, events_tx.clone()).boxed()
         } else {
             let needs = NodeNeeds {
@@ -163,22 +165,27 @@ fn is_complete(planner: &Planner, daemon_config: &DaemonConfig) -> bool {
     state.is_synced() && has_control_plane && planner.are_names_looked_up()
 }
 
-/// Returns the nodes that answer for an address on one of `segments`, and are not of this cluster.
+/// Returns the nodes that are heard on one of `segments`, and are not of this cluster. Of those that answer for no address, only some are looked up.
 pub(super) async fn find_foreign_nodes(
     client: &Client,
     planner: &Planner,
     segments: impl Iterator<Item = &SegmentFacts>,
 ) -> BTreeSet<NodeName> {
-    let mut unknown = BTreeSet::new();
+    let (mut answering, mut others) = (BTreeSet::new(), BTreeSet::new());
     for segment in segments {
         for (sender, macs) in &segment.members {
-            let answers = segment.answers.values().any(|answering| !answering.is_disjoint(macs));
-            if answers && planner.state().common.cluster.node(&sender.node).is_none() {
-                unknown.insert(&sender.node);
+            if planner.state().common.cluster.node(&sender.node).is_some() {
+                continue;
+            }
+            if segment.answers.values().any(|answers| !answers.is_disjoint(macs)) {
+                answering.insert(&sender.node);
+            } else {
+                others.insert(&sender.node);
             }
         }
     }
-    timeout(READ_TIMEOUT, absent_nodes(client, unknown)).await.unwrap_or_default()
+    answering.extend(others.into_iter().take(MAX_OTHER_SENDERS));
+    timeout(READ_TIMEOUT, absent_nodes(client, answering)).await.unwrap_or_default()
 }
 
 /// Asks for each right that the manifest for these settings grants, and for other programs.
