@@ -84,12 +84,12 @@ async fn run(
         }
         let replies = replies_rx.borrow_and_update().clone();
         let update = move || {
-            if let Some(replies) = replies {
-                keeper.set(TABLE_SUFFIX, &replies);
+            match replies {
+                Some(replies) => _ = keeper.set(TABLE_SUFFIX, &replies),
+                // Routes may be kept while the API server is away.
+                None => keeper.renew_outdated([ADDRESS_SET], LIFETIME),
             }
             keeper.check_if_due();
-            // Routes may be kept while the API server is away.
-            keeper.renew_inherited([ADDRESS_SET], LIFETIME);
             keeper
         };
         keeper = spawn_blocking(update).await?;

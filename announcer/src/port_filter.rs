@@ -177,9 +177,9 @@ impl PortFilter {
 
     /// Keeps the tables of the previous process from expiring, since its addresses and routes may be kept without the API server.
     fn renew_inherited(&mut self, has_addresses: bool, timeout: Duration) {
-        self.keeper.renew_inherited(RESTRICTED_SETS, lifetime(timeout));
+        self.keeper.renew_outdated(RESTRICTED_SETS, lifetime(timeout));
         if has_addresses {
-            self.keeper.renew_inherited(GUARDED_SETS, lifetime(timeout));
+            self.keeper.renew_outdated(GUARDED_SETS, lifetime(timeout));
             for table in self.interface_filters.find(TableFamily::Netdev).unwrap_or_default() {
                 renew_sets(&table, GUARDED_SETS, lifetime(timeout));
             }

@@ -136,13 +136,14 @@ impl<R: TableRules> TableKeeper<R> {
         self.pairs.outdated().iter().filter(has_no_rules)
     }
 
-    /// Keeps the inherited tables from expiring; call it at each check. `sets` names their sets of addresses, and may be endless.
-    pub(crate) fn renew_inherited(
+    /// Keeps the tables from expiring that are inherited, or go on after a refusal; call it at each check. `sets` names their sets of
+    /// addresses, and may be endless.
+    pub(crate) fn renew_outdated(
         &self,
         sets: impl IntoIterator<Item = impl AsRef<str>> + Clone,
         lifetime: Duration,
     ) {
-        for table in self.inherited() {
+        for table in self.pairs.outdated() {
             renew_sets(table, sets.clone(), lifetime);
         }
     }
@@ -272,7 +273,8 @@ impl<R: TableRules> TableKeeper<R> {
         let former_error = schedule.error().map(str::to_owned);
         let (now, mut installation, mut is_refused) = (Instant::now(), None, false);
         let expires_at = rules.lifetime().map(|lifetime| now + lifetime);
-        for (family, work) in work {
+        for family in families::<R>() {
+            let Some(&work) = work.get(&family) else { continue };
             if !rules.needs_table(family) {
                 self.pairs.retire(interface, family);
                 schedule.forget(family);
@@ -359,7 +361,7 @@ fn change_in_place<R: TableRules>(
     result.is_ok()
 }
 
-/// Renews the addresses in those `sets` of an inherited table that are due. It stops at the first set that the table does not have.
+/// Renews the addresses in those `sets` of an outdated table that are due. It stops at the first set that the table does not have.
 pub(crate) fn renew_sets(
     table: &NftablesTable,
     sets: impl IntoIterator<Item = impl AsRef<str>>,
@@ -369,7 +371,7 @@ pub(crate) fn renew_sets(
         let result = table.renew_set_if_expiring(set.as_ref(), least_remaining(lifetime), lifetime);
         if let Err(error) = result.map_err(io::Error::from) {
             if error.kind() != io::ErrorKind::NotFound {
-                tracing::debug!(table = %table.name(), %error, "failed to renew nftables table of the previous process, retrying");
+                tracing::debug!(table = %table.name(), %error, "failed to renew outdated nftables table, retrying");
             }
             return;
         }

@@ -71,7 +71,7 @@ impl EgressTables {
 
     /// Keeps the tables of the previous process from expiring while this one has no rules. Returns when to call it again.
     pub(super) fn renew_inherited(&self) -> Option<Instant> {
-        self.keeper.renew_inherited((0..u32::MAX).map(pod_set), TABLE_LIFETIME);
+        self.keeper.renew_outdated((0..u32::MAX).map(pod_set), TABLE_LIFETIME);
         self.has_inherited().then(|| Instant::now() + CHECK_INTERVAL)
     }
 
@@ -97,8 +97,9 @@ impl EgressTables {
 
     /// Has the kernel follow `rules`. Returns why it does not.
     pub(super) fn sync(&mut self, rules: &EgressRules) -> Option<String> {
-        self.keeper.set(TABLE_SUFFIX, rules);
+        // In this order, a table that is refused is not tried again at once.
         self.check_if_due();
+        self.keeper.set(TABLE_SUFFIX, rules);
         self.keeper.error(TABLE_SUFFIX).map(str::to_owned)
     }
 }

@@ -66,7 +66,7 @@ impl GatewayTables {
     /// Keeps the tables in effect; call it every second. Those of a previous process that have expired stay so.
     pub(super) fn check(&mut self) {
         self.keeper.check();
-        self.keeper.renew_inherited([ACTIVE_SET], TABLE_LIFETIME);
+        self.keeper.renew_outdated([ACTIVE_SET], TABLE_LIFETIME);
     }
 
     /// Has the kernel follow the `rules` of a network. The error is why it does not.
