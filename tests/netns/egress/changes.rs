@@ -176,9 +176,10 @@ async fn wrong_udp_entry_is_deleted_without_a_change_and_inherited_tables_are_re
     scene.segment.announcer("n1")?.signal("KILL").await?;
     scene.segment.announcer("n1")?.ended(SOON).await?;
     scene.segment.api_way("n1", Way::Refused).await?;
-    // An element with another lifetime shows the renewal without a wait for the expiry.
+    // As if the process had been dead for a minute.
     let mark = "nft list tables ip | grep egress | while read -r _ _ table; do
-        nft add element ip $table pods_0 '{ 10.244.11.99 timeout 1h }' && echo marked; done | grep marked";
+        nft flush set ip $table pods_0 && nft add element ip $table pods_0 '{ 10.244.11.99 timeout 29s }' && echo marked
+        done | grep marked";
     shell(&scene.segment, "n1", mark).await?;
     scene.segment.start_announcer("n1", &[])?;
     let renewed = "nft list ruleset ip | grep '10.244.11.99 timeout 1m30s'";
