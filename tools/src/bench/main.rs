@@ -30,6 +30,7 @@ mod new_connections;
 mod packets;
 mod peers;
 mod plugin;
+mod pod_on_each_node;
 mod pool_edit;
 mod pool_failover;
 mod readme_table;

@@ -2,7 +2,7 @@
 
 use crate::compared::layer2::{self, ADDRESS, Announced};
 use crate::compared::{COLUMNS, DEFAULT_TRIALS, Program};
-use crate::lost_node::Policy;
+use crate::pod_on_each_node::Policy;
 use crate::report::{Report, Table, Unit, worst_and_median_of};
 use anyhow::Result;
 use tests::cluster::workspace::Workspace;

@@ -2,7 +2,7 @@
 
 use super::announcers::Announcers;
 use super::{Program, metallb};
-use crate::lost_node::{Policy, await_endpoints, start_pods};
+use crate::pod_on_each_node::{Policy, await_endpoints, start_pods};
 use anyhow::{Result, ensure};
 use serde_json::json;
 use std::net::IpAddr;

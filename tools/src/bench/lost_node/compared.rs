@@ -1,10 +1,9 @@
 //! The same cables with each of the compared programs.
 
-use super::{
-    Lost, Policy, await_all_nodes_answering, ready_nodes, restart_agents, worst_and_median,
-};
+use super::{Lost, await_all_nodes_answering, restart_agents, worst_and_median};
 use crate::compared::layer2::{self, ADDRESS, Announced};
 use crate::compared::{COLUMNS, DEFAULT_TRIALS, Program, wait_for_random_part};
+use crate::pod_on_each_node::{Policy, ready_nodes};
 use crate::report::{Report, Table, Unit};
 use anyhow::Result;
 use std::pin::pin;

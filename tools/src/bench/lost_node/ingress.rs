@@ -2,8 +2,9 @@
 //! fail after a cable is pulled. Traefik connects to the addresses of the backend's pods, and does not try a second one.
 //! It has had a peak of load before each loss, and keeps the connections of that.
 
-use super::{COLUMNS, Lost, OUR_ADDRESS, Policy, await_endpoints, await_rest, worst_and_median};
+use super::{COLUMNS, Lost, OUR_ADDRESS, await_rest, worst_and_median};
 use super::{await_all_nodes_answering, percent};
+use crate::pod_on_each_node::{Policy, await_endpoints};
 use crate::report::{Report, Table, Unit, worst_and_median_of};
 use anyhow::Result;
 use serde_json::json;
