@@ -17,6 +17,7 @@ use tests::l2_cluster::objects::NAMESPACE;
 use tests::lan::Lan;
 use tests::lost_nodes::await_all_answering;
 use tests::peers::backends::serve;
+use tests::routed_segment::{RoutedSegment, VIP, start_frr};
 use tests::wait::{self, LATER};
 
 const LIMIT: Duration = Duration::from_secs(2);
@@ -70,19 +71,14 @@ async fn flush_and_await_tables(lan: &Lan, kinds: &[TableKind]) -> Result<()> {
     Ok(())
 }
 
-/// Gives n1 a Service for each feature that has a table, and a node that is lost.
-async fn flush_tables_of_services(kinds: &[TableKind]) -> Result<()> {
+/// Gives n1 a Service for each feature of layer 2 that has a table, and a node that is lost.
+async fn flush_tables_of_layer2(kinds: &[TableKind]) -> Result<()> {
     let lab = Lab::start(&["a1", "a2", "a3"], &[]).await?;
     lab.segment.connect("n1", "client").await?;
     let segment = &lab.segment;
     shell(segment, "client", CLIENT_SETUP).await?;
     let _dhcp = DhcpServer::dnsmasq(segment, 150..=160, "--no-ping").await?;
-    let pools = json!({
-        "pool-dmz": POOL,
-        "pool-routed": "{addresses: 192.0.2.0/28, announce: bgp}",
-        "peer-router": "{address: 198.18.0.1, as: 65000, local-as: 65001}",
-    });
-    segment.api.set_pools(&pools).await?;
+    segment.api.set_pools(&json!({"pool-dmz": POOL})).await?;
     segment.create_pod_object(NAMESPACE, "a1", "n1", &addresses_of("a1")?).await?;
     let mut dsr = annotated(&[("dsr", "true")]);
     dsr["spec"] = json!({"externalTrafficPolicy": "Local"});
@@ -91,7 +87,6 @@ async fn flush_tables_of_services(kinds: &[TableKind]) -> Result<()> {
         ("dsr", ipv4(101), dsr, &["a1"]),
         ("egress", ipv4(102), annotated(&[("egress", "true")]), &["a1"]),
         ("dmz", VIPS[0].parse()?, json!({}), &["a1"]),
-        ("routed", "192.0.2.7".parse()?, json!({}), &["a1"]),
     ] {
         lab.set_endpoints(NAMESPACE, name, &ready(pods)).await?;
         segment.create_service(name, &[address], &change).await?;
@@ -100,6 +95,17 @@ async fn flush_tables_of_services(kinds: &[TableKind]) -> Result<()> {
     await_all_answering(segment, "n1").await?;
     let _loss = segment.detach("n3").await?;
     flush_and_await_tables(segment, kinds).await
+}
+
+/// Has n1 and another node announce an address by BGP.
+async fn flush_tables_of_routes(kinds: &[TableKind]) -> Result<()> {
+    let mut lab = RoutedSegment::make(2).await?;
+    lab.segment.expose("web", &[VIP], lab.segment.nodes()).await?;
+    let _router = start_frr(&lab.segment, "").await?;
+    lab.set("vip_keep_connections", "true");
+    lab.start_all()?;
+    lab.await_next_hops(VIP, 2).await?;
+    flush_and_await_tables(&lab.segment, kinds).await
 }
 
 /// Gives n1 a load balancer on the port of a local server.
@@ -113,11 +119,20 @@ async fn flush_tables_of_load_balancer(kinds: &[TableKind]) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_table_is_back_within_two_seconds() -> Result<()> {
+    let of_routes = [
+        TableKind::ForwardingA,
+        TableKind::ForwardingB,
+        TableKind::PingA,
+        TableKind::PingB,
+        TableKind::LoopFilter,
+    ];
     let of_balancer = [TableKind::Redirect, TableKind::ConnectionCounters];
     // No running process keeps these: one is of a shutdown, and the other of 0.8.0.
     let not_kept = [TableKind::ShutdownResets, TableKind::InterfaceFilter];
-    let mut of_services = TableKind::VARIANTS.to_vec();
-    of_services.retain(|kind| !of_balancer.contains(kind) && !not_kept.contains(kind));
-    flush_tables_of_services(&of_services).await?;
+    let mut of_layer2 = TableKind::VARIANTS.to_vec();
+    let others = [&of_routes[..], &of_balancer, &not_kept].concat();
+    of_layer2.retain(|kind| !others.contains(kind));
+    flush_tables_of_layer2(&of_layer2).await?;
+    flush_tables_of_routes(&of_routes).await?;
     flush_tables_of_load_balancer(&of_balancer).await
 }
