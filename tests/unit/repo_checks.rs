@@ -219,7 +219,7 @@ fn controller_and_access_to_kernel_and_kubernetes_use_no_feature() -> Result<()>
         ("net", &[][..]),
         ("k8s", &["config"]),
         ("daemon", &["heartbeat"]),
-        ("controller", &["context", "daemon", "heartbeat", "k8s"]),
+        ("controller", &["context", "daemon", "heartbeat", "k8s", "timer"]),
     ];
     for (module, below) in rules {
         let used = uses.get(module).with_context(|| format!("there is no module {module}"))?;

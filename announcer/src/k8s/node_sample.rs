@@ -127,6 +127,16 @@ mod tests {
         assert_eq!((nodes.len(), has_more), (3, true));
     }
 
+    fn response_to(uri: &str) -> (u16, Value) {
+        if uri.contains("absent") {
+            (200, list(&[], ""))
+        } else if uri.contains("present") {
+            (200, list(&["present"], ""))
+        } else {
+            (403, json!({"kind": "Status", "code": 403}))
+        }
+    }
+
     #[tokio::test]
     async fn node_is_absent_only_if_the_api_server_says_so() {
         let (client, mut server) = mock_client();
@@ -134,13 +144,8 @@ mod tests {
         let serve = async {
             for _ in &names {
                 let request = server.next_request().await;
-                if request.uri.contains("absent") {
-                    request.respond(200, &list(&[], ""));
-                } else if request.uri.contains("present") {
-                    request.respond(200, &list(&["present"], ""));
-                } else {
-                    request.respond(403, &json!({"kind": "Status", "code": 403}));
-                }
+                let (status, body) = response_to(&request.uri);
+                request.respond(status, &body);
             }
         };
         let (absent, ()) = tokio::join!(absent_nodes(&client, names.iter().collect()), serve);
