@@ -9,7 +9,7 @@ use crate::bulk_create::{BulkServices, COUNT, Room};
 use crate::compared::wait_for_random_part;
 use crate::pod_on_each_node::{Policy, await_endpoints, start_pods};
 use crate::report::{Report, Table, Unit};
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use std::net::IpAddr;
 use std::time::Duration;
 use tests::cluster::pools::Pool;
@@ -19,7 +19,7 @@ use tests::cluster::{Cluster, LATER, wait};
 use tests::e2e_hosts::{Bed, NODES, ipv4};
 use tests::lan::Lan;
 use tests::lost_nodes::recovery::{PROOF_TIME, pull_cable};
-use tests::lost_nodes::{await_all_answering, await_pod_of_each_node, count_pods};
+use tests::lost_nodes::{await_all_answering, await_pod_of_each_node};
 use tests::segment::answering;
 use tests::stats::{percentile, written};
 
