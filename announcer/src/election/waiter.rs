@@ -1,6 +1,6 @@
 //! Lets the hello thread sleep until a frame, a timeout or a message of another thread, with one call of poll(2).
 //!
-//! The thread has no runtime. It wakes twenty times a second with cold caches, and would spend a third of its time in the code of one.
+//! The thread has no runtime. It wakes twenty times a second with cold caches, and would spend a fifth of its time in the code of one.
 
 use crate::timer::TimerDescriptor;
 use nix::errno::Errno;

@@ -11,6 +11,7 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use strum::VariantArray;
+use tests::cluster::merge;
 use tests::dhcp_servers::DhcpServer;
 use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::objects::NAMESPACE;
@@ -81,7 +82,7 @@ async fn flush_tables_of_layer2(kinds: &[TableKind]) -> Result<()> {
     segment.api.set_pools(&json!({"pool-dmz": POOL})).await?;
     segment.create_pod_object(NAMESPACE, "a1", "n1", &addresses_of("a1")?).await?;
     let mut dsr = annotated(&[("dsr", "true")]);
-    dsr["spec"] = json!({"externalTrafficPolicy": "Local"});
+    merge(&mut dsr, &json!({"spec": {"externalTrafficPolicy": "Local"}}));
     for (name, address, change, pods) in [
         ("web", ipv4(100), json!({}), &["a1", "a2", "a3"][..]),
         ("dsr", ipv4(101), dsr, &["a1"]),
