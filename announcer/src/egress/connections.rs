@@ -66,6 +66,10 @@ impl Connections {
         if self.clock.now() >= self.schedule.next_pass_at() {
             self.make_pass(facts, meanwhile);
         }
+        if have_rules_changed {
+            // A flow that began while the table was replaced may have been too late for that pass.
+            self.schedule.note_change();
+        }
     }
 
     fn make_pass(&mut self, facts: &mut Facts, mut meanwhile: impl FnMut()) {
