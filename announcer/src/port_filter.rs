@@ -31,6 +31,8 @@ impl TableRules for FilterTable {
     const FEATURE: &str = "port filter";
     const WITHOUT_TABLE: &str = "closed ports of addresses may be open";
     const KINDS: [TableKind; 2] = [TableKind::PortFilterA, TableKind::PortFilterB];
+    // Ports would stay open for the rest of a pause.
+    const BACKS_OFF: bool = false;
 
     fn needs_table(&self, _: TableFamily) -> bool {
         !self.rules.is_empty() && kernel_features::has_port_filter()

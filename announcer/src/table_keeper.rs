@@ -31,6 +31,8 @@ pub(crate) trait TableRules: Clone + PartialEq {
     /// The kinds that replace each other in turns. With the same kind twice, the first batch replaces the table.
     const KINDS: [TableKind; 2];
     const ON_REFUSAL: OnRefusal = OnRefusal::KeepFormerTable;
+    /// Whether the pauses between the retries of a refused table grow. Otherwise it is tried at each check.
+    const BACKS_OFF: bool = true;
     /// If the kernel lacks one of these, that is the error, and no batch is sent.
     const KERNEL_FEATURES: &'static [KernelFeature] = &[];
 
@@ -297,7 +299,7 @@ impl<R: TableRules> TableKeeper<R> {
                 }
             }
         }
-        if is_refused {
+        if is_refused && R::BACKS_OFF {
             schedule.delay_retry(Instant::now());
         }
         if let Some(error) =
