@@ -37,6 +37,7 @@ allocator        programs,kubernetes,valgrind               the cloud provider w
 named-pools      programs,kubernetes                        10,000 Services with 200 named pools, beside one pool
 packets          programs,kubernetes                        the time that our tables add to each packet
 port-filter      programs,kubernetes                        the time that the port filter adds to a new connection
+masquerade       programs,kubernetes                        the time that 512 further addresses add to a masqueraded connection
 conntrack        programs,kubernetes                        egress and flush-conntrack beside a large conntrack table
 pool-edit        programs,kubernetes                        from a larger pool to the address of a waiting Service
 pool-failover    programs,kubernetes                        failover in a pool that selects its nodes, beside failover outside one
