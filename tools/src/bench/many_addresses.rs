@@ -85,7 +85,7 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// Measures only what the README has of this: the owner of most addresses beside MetalLB's speaker, without takeovers.
+/// Measures only the owner of most addresses beside MetalLB's speaker, without takeovers.
 pub(crate) async fn measure_steady(report: &mut Report) -> Result<()> {
     println!("\n{MOST} addresses on an API server without a cluster");
     let mut segment = BareSegment::make(NODES as usize).await?;

@@ -34,14 +34,14 @@ const ROWS: [Row; 8] = [
         write: seconds,
     },
     Row {
-        label: "layer 2: time until the address of a lost node answers again",
+        label: "layer 2, `externalTrafficPolicy: Cluster`: time until the address of a lost node answers again",
         part: "lost-compared",
         titles: &[FIRST_ANSWER],
         programs: &Program::ALL,
         write: seconds,
     },
     Row {
-        label: "BGP without BFD: time until all new connections work after a node is lost",
+        label: "BGP without BFD, `externalTrafficPolicy: Local`: time until all new connections work after a node is lost",
         part: "bgp-compared",
         titles: &[bgp_clients::LOSS_TITLE],
         programs: &Program::ALL,
