@@ -108,7 +108,7 @@ check_processor() {
   for image in "${IMAGES[@]}"; do
     found=$(architectures "$image")
     grep -qwE "$runs" <<<"$found" ||
-      die "$1 is $machine, but $image is for ${found:-no known processor}; docs/guides/install.md says how to build for another platform"
+      die "$1 is $machine, but $image is for ${found:-no known processor}; docs/guides/images.md says how to build for another platform"
   done
 }
 
@@ -162,7 +162,7 @@ warn_of_old_containerd() {
 check_containerd() {
   node_ctr "$1" version </dev/null >/dev/null ||
     die "$1: cannot run \"${CTR[*]}\" there. Check the name of the node; another user than root needs --sudo, and sudo without a password." \
-      "More options: docs/guides/install.md#without-a-registry"
+      "More options: docs/reference/make-install.md#load-imagessh"
 }
 
 RUNTIME=--ctr K3S='' SUDO='' CHECK='' IMAGES=() NODES=()

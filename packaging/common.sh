@@ -46,7 +46,7 @@ choose_platform() {
     *) die "PLATFORM is linux/amd64, linux/arm64 or linux/arm/v7, not \"$PLATFORM\"" ;;
   esac
 }
-WITH_DOCKER='Docker needs nothing else: docker build -f Dockerfile.announcer . (docs/guides/install.md)'
+WITH_DOCKER='Docker needs nothing else: docker build -f Dockerfile.announcer . (docs/guides/images.md)'
 # sudo replaces PATH and HOME, by which cargo and its toolchain are found. The Makefile sets MAKE_GOALS.
 WITH_SUDO="sudo env PATH=\"\$PATH\" RUSTUP_HOME=\"\$HOME/.rustup\" make ${MAKE_GOALS:-test}"
 

@@ -29,6 +29,8 @@ use types::pools::Pools;
 const ANNOUNCER: &str = "kube-vip";
 const CLOUD_PROVIDER: &str = "kube-vip-cloud-provider";
 const PAGE: &str = "docs/guides/install.md";
+const HELM_PAGE: &str = "docs/guides/helm.md";
+const KUSTOMIZATION_PAGE: &str = "docs/guides/gitops.md";
 const MIGRATION_PAGE: &str = "docs/guides/migrate-from-kube-vip.md";
 
 fn object<'a>(objects: &'a [Value], kind: &str) -> Result<&'a Value> {
@@ -402,8 +404,9 @@ async fn upstream_chart_releases_can_be_upgraded() -> Result<()> {
 
 /// Renders the kustomization that the page shows, in a folder where the repository is beside it.
 async fn check_own_kustomization(bare: &Bare) -> Result<()> {
-    let text = read_to_string(root().join(PAGE))?;
-    let shown = text.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next());
+    let text = read_to_string(root().join(KUSTOMIZATION_PAGE))?;
+    let mut blocks = text.split("```yaml\n").filter_map(|rest| rest.split("```").next());
+    let shown = blocks.find(|block| block.starts_with("apiVersion: kustomize"));
     let folder = ScratchFolder::new()?;
     std::fs::write(folder.join("kustomization.yaml"), shown.context("no kustomization")?)?;
     std::os::unix::fs::symlink(root().canonicalize()?, folder.join("kube-vip"))?;
@@ -434,15 +437,16 @@ async fn type_the_page_of_installation(bare: Bare) -> Result<()> {
     let folders = [kubectl.to_owned(), helm.folder().to_owned()].into_iter();
     let path = std::env::join_paths(folders.chain(std::env::split_paths(&path)))?;
     let mut typed = commands(PAGE)?;
+    // The upgrades need the releases, so they come before their removal.
+    let removal = typed.iter().position(|command| command.text.starts_with("helm uninstall"));
+    let removal = removal.context("the page removes no release")?;
+    let upgrades = [commands(HELM_PAGE)?, commands_of_section(MIGRATION_PAGE, "Helm")?];
+    typed.splice(removal..removal, upgrades.concat());
     // Helm takes over no objects of kubectl, so those are deleted before it installs.
     let deletion = typed.iter().position(|command| command.text.starts_with("kubectl delete"));
     let deletion = typed.remove(deletion.context("the page deletes no manifests")?);
     let release = typed.iter().position(|command| command.text.starts_with("helm install"));
     typed.insert(release.context("the page installs no release")?, deletion);
-    // The upgrade in place needs the releases, so it comes before their removal.
-    let removal = typed.iter().position(|command| command.text.starts_with("helm uninstall"));
-    let removal = removal.context("the page removes no release")?;
-    typed.splice(removal..removal, commands_of_section(MIGRATION_PAGE, "Helm")?);
     for command in typed.into_iter().filter(|command| !command.not_run) {
         // It needs nodes, so cluster::disruptive::make_install runs it.
         if command.text.starts_with("make install") {

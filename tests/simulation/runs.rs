@@ -586,12 +586,12 @@ fn checker_notices_claim_that_stays_away_from_its_preferred_node() {
 }
 
 #[test]
-fn layer_2_reference_states_the_checked_bounds() {
+fn layer_2_page_states_the_checked_bounds() {
     let table = segment::bounds_table();
-    let page = include_str!("../../docs/reference/layer2.md");
+    let page = include_str!("../../docs/development/internals/layer2.md");
     assert!(
         page.contains(&format!("\n\n{table}\n")),
-        "docs/reference/layer2.md must have this table:\n{table}"
+        "docs/development/internals/layer2.md must have this table:\n{table}"
     );
 }
 

@@ -37,7 +37,7 @@ pub(crate) async fn run(args: &Args<'_>, is_confirmed: bool) -> Result<ExitCode,
     let others = Vec::from_iter(others.map(ToString::to_string));
     if !others.is_empty() {
         return Err(format!(
-            "nothing was changed, because this command does not remove {}. docs/guides/install.md#uninstall says what to do first",
+            "nothing was changed, because this command does not remove {}. docs/guides/uninstall.md says what to do first",
             others.join("; ")
         ));
     }

@@ -1,5 +1,5 @@
 //! FORMAT: what kube-vip answers at `/status`, for `kube-vip status`, `doctor` and the plugin. Fields may be added, but
-//! existing ones never change their meaning (docs/reference/cli.md).
+//! existing ones never change their meaning (docs/reference/json.md).
 
 pub mod candidates;
 pub mod features;

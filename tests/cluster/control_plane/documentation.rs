@@ -1,4 +1,4 @@
-//! What docs/guides/troubleshooting.md tells people to type on a control plane.
+//! What docs/guides/symptoms.md tells people to type on a control plane.
 
 use crate::quiet::Logs;
 use anyhow::{Context, Result, ensure};
@@ -9,7 +9,7 @@ use tests::process::output;
 use tokio::process::Command;
 
 /// The document.
-const PAGE: &str = "docs/guides/troubleshooting.md";
+const PAGE: &str = "docs/guides/symptoms.md";
 /// The pod in it.
 const POD: &str = "kube-vip-n1";
 

@@ -82,9 +82,9 @@ async fn generated_static_pods_become_ready() -> Result<()> {
     try_join_all(nodes.iter().zip(shares).map(try_pods)).await.map(drop)
 }
 
-/// Makes the Secret that a DaemonSet reads its key from, as docs/guides/layer2.md has it.
+/// Makes the Secret that a DaemonSet reads its key from, as docs/guides/hello-key.md has it.
 async fn make_hello_key() -> Result<()> {
-    let all = commands("docs/guides/layer2.md")?;
+    let all = commands("docs/guides/hello-key.md")?;
     let command =
         all.iter().find(|command| command.text.contains("create secret")).context("no Secret")?;
     let mut bash = Command::new("bash");

@@ -1,4 +1,4 @@
-//! docs/guides/bgp.md and docs/guides/routing-table.md, typed as they stand: every node tells a router of the Service, and a client behind that
+//! docs/guides/bgp-flags.md and docs/guides/routing-table.md, typed as they stand: every node tells a router of the Service, and a client behind that
 //! router is served by all; or every node leads to it in a table.
 //!
 //! ```text
@@ -86,7 +86,7 @@ async fn routed_client_is_served_by_every_node_with_an_endpoint() -> Result<()> 
     workspace.start_backend_off("web", 4, NODES[0]).await?;
     // Of no node's subnet: nobody but the router knows the way.
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "203.0.113.7/32").await?;
-    set_up("docs/guides/bgp.md").await?;
+    set_up("docs/guides/bgp-flags.md").await?;
     let local = json!({"spec": {"externalTrafficPolicy": "Local"}});
     let service = workspace.create(NewService::called("web").with(&local)).await?;
     let address = service.addresses_within(LATER).await?.first().copied().context("no address")?;
@@ -161,7 +161,7 @@ async fn address_of_a_host_gets_no_route_until_the_host_has_given_it_up() -> Res
             .await?;
     let workspace = Workspace::with_backend(&cluster, "mistyped").await?;
     let taken = ipv4(231);
-    set_up("docs/guides/bgp.md").await?;
+    set_up("docs/guides/bgp-flags.md").await?;
     // It goes by itself if the test fails.
     let host_address = format!("{taken}/24 dev eth0 valid_lft 300 preferred_lft 300");
     cluster.bed.ip(JUDGE, &format!("address add {host_address}\n")).await?;

@@ -1,4 +1,4 @@
-//! docs/guides/bgp.md says what was tried with which router; all of it is tried here. `UPDATE=1` writes the table anew.
+//! docs/guides/bgp-routers.md says what was tried with which router; all of it is tried here. `UPDATE=1` writes the table anew.
 
 use super::fixture::RouterFixture;
 use super::interop_cases::ROWS;
@@ -36,7 +36,7 @@ fn documented_interop_table_matches_cases() -> Result<()> {
         }
         table.push('\n');
     }
-    let path = root().join("docs/guides/bgp.md");
+    let path = root().join("docs/guides/bgp-routers.md");
     let page = std::fs::read_to_string(&path)?;
     let (before, rest) = page.split_once(BEGIN).context("no place for the table")?;
     let (_, after) = rest.split_once(END).context("the table has no end")?;

@@ -117,7 +117,7 @@ async fn process_of_the_control_plane_gets_the_session_in_either_order() -> Resu
 
 #[tokio::test]
 async fn patch_of_the_guide_keeps_the_daemonset_off_control_planes() -> Result<()> {
-    let guide = include_str!("../../../docs/guides/bgp.md");
+    let guide = include_str!("../../../docs/guides/bgp-flags.md");
     let command = guide.lines().find(|line| line.contains("patch daemonset")).unwrap_or_default();
     let patch = command.split('\'').nth(1).unwrap_or_default();
     let api = tests::api_server::Bare::start_own().await?;

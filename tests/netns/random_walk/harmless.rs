@@ -1,4 +1,4 @@
-//! Events that only look like a fault. No client may notice one (docs/reference/withdrawals.md).
+//! Events that only look like a fault. No client may notice one (docs/development/harmless-events.md).
 
 use super::cluster::{Cluster, Process};
 use super::network::RouterName;

@@ -1,4 +1,5 @@
 //! Every link between pages leads to a file and a heading that exist, and so does every page that code, scripts and manifests name.
+//! Those that the last release names are listed in tests/golden/documentation/released-links.txt.
 
 use super::{files, read, shown};
 use anyhow::Result;
@@ -30,12 +31,28 @@ fn links(text: &str) -> impl Iterator<Item = &str> {
         .filter(|target| !target.contains("://") && !target.contains(' '))
 }
 
-/// The pages that `text` names by their path from the top of the repository.
-fn named_pages(text: &str) -> impl Iterator<Item = &str> {
+/// The pages that `text` names by their path from the top of the repository, each with its anchor or with an empty one.
+fn named_pages(text: &str) -> impl Iterator<Item = (&str, &str)> {
     let starts = text.match_indices("docs/").map(|(at, _)| text.get(at..).unwrap_or_default());
-    let is_path = |c: char| c.is_ascii_alphanumeric() || matches!(c, '/' | '-' | '_' | '.');
+    let is_path = |c: char| c.is_ascii_alphanumeric() || matches!(c, '/' | '-' | '_' | '.' | '#');
     let paths = starts.map(move |rest| rest.split(|c| !is_path(c)).next().unwrap_or_default());
-    paths.filter_map(|path| path.find(".md").and_then(|end| path.get(..end + 3)))
+    paths.filter_map(|path| {
+        let (page, rest) = path.split_at(path.find(".md")? + 3);
+        Some((page, rest.strip_prefix('#').unwrap_or_default().trim_end_matches('.')))
+    })
+}
+
+/// Whether `page` exists, and has that heading if one is given.
+fn exists(page: &Path, heading: &str) -> Result<bool> {
+    Ok(page.exists() && (heading.is_empty() || has_heading(page, heading)?))
+}
+
+#[test]
+fn page_is_named_with_its_anchor_and_without_the_end_of_the_sentence() {
+    let text = "See docs/README.md#handbook. Or (docs/glossary.md), or docs/README.md.";
+    let expected =
+        [("docs/README.md", "handbook"), ("docs/glossary.md", ""), ("docs/README.md", "")];
+    assert_eq!(named_pages(text).collect::<Vec<_>>(), expected);
 }
 
 #[test]
@@ -50,7 +67,7 @@ fn links_lead_to_existing_pages_and_headings() -> Result<()> {
                 "" => page.clone(),
                 _ => page.parent().unwrap_or(&page).join(file),
             };
-            if !target.exists() || !heading.is_empty() && !has_heading(&target, heading)? {
+            if !exists(&target, heading)? {
                 faults.push(format!("{}: {link}", shown(&page)));
             }
         }
@@ -61,7 +78,7 @@ fn links_lead_to_existing_pages_and_headings() -> Result<()> {
 }
 
 #[test]
-fn pages_named_in_files_exist() -> Result<()> {
+fn pages_and_headings_named_in_files_exist() -> Result<()> {
     let mut faults = Vec::new();
     for extension in EXTENSIONS {
         for file in files(&root(), extension)? {
@@ -70,10 +87,26 @@ fn pages_named_in_files_exist() -> Result<()> {
                 continue;
             }
             let text = read(&file)?;
-            let missing = named_pages(&text).filter(|page| !root().join(page).exists());
-            faults.extend(missing.map(|page| format!("{}: {page}", shown(&file))));
+            for (page, heading) in named_pages(&text) {
+                if !exists(&root().join(page), heading)? {
+                    faults.push(format!("{}: {page}#{heading}", shown(&file)));
+                }
+            }
         }
     }
     assert_eq!(faults, super::NONE);
+    Ok(())
+}
+
+#[test]
+fn handbook_has_ten_pages_that_can_be_read_in_an_hour() -> Result<()> {
+    let contents = read(&root().join("docs/README.md"))?;
+    let handbook = contents.split("\n## ").find(|part| part.starts_with("Handbook\n"));
+    let mut words = Vec::new();
+    for page in links(handbook.unwrap_or_default()) {
+        words.push(read(&root().join("docs").join(page))?.split_whitespace().count());
+    }
+    assert_eq!(words.len(), 10);
+    assert!(words.iter().sum::<usize>() <= 12_500, "move rarer cases to a recipe: {words:?}");
     Ok(())
 }

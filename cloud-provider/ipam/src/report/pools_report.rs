@@ -24,7 +24,7 @@ const PENDING_RESERVATION: &str = "will get an address from Equinix Metal: if th
 const PENDING_NODES: &str = "will get the addresses of nodes: if this takes more than a few seconds, check that \
                              kube-vip-cloud-provider is running, and may patch services/status";
 
-/// The output of `kube-vip-cloud-provider pools`. The JSON form is documented in docs/reference/cli.md.
+/// The output of `kube-vip-cloud-provider pools`. The JSON form is documented in docs/reference/json.md.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Report {
     /// The valid pools, with one entry per address family, ordered by key.

@@ -1,5 +1,5 @@
 //! Reads from a Service who wants its addresses. The rules in [`crate::decide`] match on the result, and
-//! docs/reference/address-pools.md has them as a table.
+//! docs/reference/allocation.md has them as a table.
 
 use crate::state::allocation_record::{record_for_request, spec_agrees};
 use crate::state::cloud_needs::requests_nothing;

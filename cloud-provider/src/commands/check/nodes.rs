@@ -10,7 +10,7 @@ const MAX_NAMES_IN_JSON: usize = 100;
 /// Most names in a cell of a table.
 const MAX_NAMES_IN_TEXT: usize = 5;
 
-/// Some nodes. The JSON form is documented in docs/reference/cli.md.
+/// Some nodes. The JSON form is documented in docs/reference/json.md.
 #[derive(Debug, Serialize)]
 pub(super) struct NodeList {
     count: usize,
@@ -35,7 +35,7 @@ impl NodeList {
     }
 }
 
-/// A valid BGP peer. The JSON form is documented in docs/reference/cli.md.
+/// A valid BGP peer. The JSON form is documented in docs/reference/json.md.
 #[derive(Debug, Serialize)]
 pub(super) struct ParsedPeer {
     /// The ConfigMap key.

@@ -7,7 +7,7 @@ use shared::cli::format_table;
 use types::address::Family;
 use types::pools::{NODES, Pool, PoolAnnouncement, Pools, Supply, vip_from_number};
 
-/// A valid pool. The JSON form is documented in docs/reference/cli.md.
+/// A valid pool. The JSON form is documented in docs/reference/json.md.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ParsedPool {

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use types::address::Family;
 use types::kubernetes::{FamilyPolicy, ObjectKey, Service};
 
-/// What a Service would get. The JSON form is documented in docs/reference/cli.md.
+/// What a Service would get. The JSON form is documented in docs/reference/json.md.
 #[derive(Debug, Serialize)]
 pub(super) struct ServiceChoice {
     namespace: String,

@@ -89,7 +89,7 @@ pub(in crate::random_walk) fn unmet_request(
         let has_all = asked.iter().all(|address| service.addresses.contains(address));
         if !has_all || snapshot.is_refused(service) {
             let is_possible = asked.iter().all(|address| is_available(snapshot, service, *address));
-            // docs/reference/annotations.md: an edit is refused if it would give a Service one address from a pool with announcement
+            // docs/reference/allocation.md: an edit is refused if it would give a Service one address from a pool with announcement
             // fields and one from elsewhere.
             let mixes_pools = asked.iter().any(|new| {
                 let mut kept =
