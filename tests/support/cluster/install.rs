@@ -4,11 +4,12 @@
 //! is removed and installed again. That is faster than a rollout, and no test has to undo its settings.
 
 use super::programs::{ANNOUNCER, CLOUD_PROVIDER};
-use super::{Cluster, LATER, SYSTEM, apply, wait};
+use super::{CLOUD_PROVIDER_LEASE, Cluster, LATER, SYSTEM, apply, wait};
 use crate::local::{ScratchFile, root};
 use crate::node_process::SLOW_HELLOS;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
+use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;
 use kube::api::{Api, ApiResource, DeleteParams, DynamicObject, ListParams};
 use serde_json::Value;
@@ -119,6 +120,11 @@ impl Cluster {
         let announcer = Workload::announcer(&cluster);
         let cloud_provider = Workload::cloud_provider(&cluster);
         tokio::try_join!(announcer.remove(), cloud_provider.remove())?;
+        // A provider that is stopped just after it has taken over leaves its Lease to expire, and a new cluster has no such Lease.
+        let leases: Api<Lease> = Api::namespaced(cluster.client.clone(), SYSTEM);
+        if leases.get_opt(CLOUD_PROVIDER_LEASE).await?.is_some() {
+            leases.delete(CLOUD_PROVIDER_LEASE, &DeleteParams::default()).await?;
+        }
         Ok(cluster)
     }
 
