@@ -71,7 +71,13 @@ impl<'a> Workload<'a> {
             ensure!(pods.is_empty(), "{} pods are left", pods.len());
             Ok(())
         })
-        .await
+        .await?;
+        // A provider that had lost the API, or had only just taken over, has left its Lease to expire. The next would wait for that.
+        let leases: Api<Lease> = Api::namespaced(self.cluster.client.clone(), SYSTEM);
+        if self.name == CLOUD_PROVIDER && leases.get_opt(CLOUD_PROVIDER_LEASE).await?.is_some() {
+            leases.delete(CLOUD_PROVIDER_LEASE, &DeleteParams::default()).await?;
+        }
+        Ok(())
     }
 }
 
@@ -120,11 +126,6 @@ impl Cluster {
         let announcer = Workload::announcer(&cluster);
         let cloud_provider = Workload::cloud_provider(&cluster);
         tokio::try_join!(announcer.remove(), cloud_provider.remove())?;
-        // A provider that is stopped just after it has taken over leaves its Lease to expire, and a new cluster has no such Lease.
-        let leases: Api<Lease> = Api::namespaced(cluster.client.clone(), SYSTEM);
-        if leases.get_opt(CLOUD_PROVIDER_LEASE).await?.is_some() {
-            leases.delete(CLOUD_PROVIDER_LEASE, &DeleteParams::default()).await?;
-        }
         Ok(cluster)
     }
 
